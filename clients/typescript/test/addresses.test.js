@@ -75,12 +75,12 @@ suite("addresses", { timeout: 120_000, skip }, () => {
     test(`a hold outlives the server at one address, ${way}`, async (t) => {
       const { url, at, token } = await serveAt(t, [one, two]);
       resolve(t, [one, two]);
-      const hold = await new Holdfast(url, { ...options, token }).hold("x", { exp: 2_000 });
-      const [used, other] = at[one].requests.some((text) => text.includes('"keys"')) ? [one, two] : [two, one];
+      const hold = await new Holdfast(url, { ...options, token }).hold("x", { exp: 6_000 });
+      const [used, other] = at[one].requests.some((text) => /^(GET \/stream|POST \/lock)/.test(text)) ? [one, two] : [two, one];
       at[used].silent = true;
       const before = at[other].requests.length;
       const began = performance.now();
-      await until(() => performance.now() - began > 4_000 || !hold.held());
+      await until(() => performance.now() - began > 7_000 || !hold.held());
       assert.equal(hold.over, undefined);
       assert.ok(at[other].requests.length > before);
       await hold.unlock();

@@ -46,10 +46,10 @@ suite("busy servers", { timeout: 120_000 }, () => {
     test(`a hold at a full server is extended, ${way}`, async (t) => {
       const { url } = await serve(t, "--max-connections", "3");
       const holdfast = new Holdfast(url, options);
-      const hold = await holdfast.hold("x", { exp: 1_000 });
+      const hold = await holdfast.hold("x", { exp: 3_000 });
       await fill(t, url);
       const began = performance.now();
-      await until(() => performance.now() - began > 2_000 || !hold.held());
+      await until(() => performance.now() - began > 4_000 || !hold.held());
       assert.equal(hold.over, undefined);
       await hold.unlock();
     });

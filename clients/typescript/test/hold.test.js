@@ -118,7 +118,7 @@ suite("holds", { timeout: 120_000 }, () => {
 
   test("a request that waited for longer than exp gets a valid hold", async (t) => {
     const holdfast = new Holdfast((await serve(t)).url);
-    const first = await holdfast.hold("x", { exp: 1500 });
+    const first = await holdfast.hold("x", { exp: 60_000 });
     const waiting = holdfast.hold("x", { exp: 1500 });
     await untilWaiting(holdfast, "x", 1);
     await until(async () => (await holdfast.get("x")).waiters[0].waited > 1500);
@@ -133,18 +133,22 @@ suite("holds", { timeout: 120_000 }, () => {
     const note = recording();
     const exp = 3000;
     const holdfast = new Holdfast(url, { fetch: note.fetch });
-    let after; // ms from the last good request to the signal
+    let inTime; // whether the signal was aborted before the TTL of the last successful request ran out
     const lost = await holdfast
       .withLock("x", { exp }, async (signal) => {
         process.kill("SIGSTOP");
+        // Timers fire in order even if this process stalls, so compare with a timer instead of the clock.
+        let expired = false;
+        const expiry = setTimeout(() => (expired = true), note.sent + exp - performance.now());
+        signal.addEventListener("abort", () => (inTime = !expired));
         await once(signal, "abort");
-        after = performance.now() - note.sent;
+        clearTimeout(expiry);
         process.kill("SIGCONT");
         signal.throwIfAborted();
       })
       .catch((error) => error);
     assert.equal(lost.code, "lost");
-    assert.ok(after < exp, `it fired ${after} ms after the last good request`);
+    assert.ok(inTime, "the signal was aborted after the lock could have expired");
     assert.equal(await holdfast.check("x"), false);
   });
 
@@ -222,7 +226,7 @@ suite("holds", { timeout: 120_000 }, () => {
           return response;
         },
       });
-      const waiting = holdfast.hold("x", { exp: 500, ...options });
+      const waiting = holdfast.hold("x", { exp: 2_000, ...options });
       await untilWaiting(direct, "x", 1);
       await direct.unlock(first);
       const hold = await waiting;

@@ -46,8 +46,8 @@ suite("owners that are killed, or lose their hold", { timeout: 120_000 }, () => 
 
   test("a slot or a path is lost with any of its keys", async (t) => {
     const holdfast = new Holdfast((await serve(t)).url);
-    const slot = async () => (await holdfast.slot("gpu", 1, { exp: 500 })).hold;
-    const path = () => holdfast.hold(new Path("r/", "src/a.ts"), { exp: 500 });
+    const slot = async () => (await holdfast.slot("gpu", 1, { exp: 2_000 })).hold;
+    const path = () => holdfast.hold(new Path("r/", "src/a.ts"), { exp: 2_000 });
     for (const [acquire, keys] of [
       [slot, ["gpu", "gpu/0"]],
       [path, ["r/", "r/src", "r/src/a.ts"]],

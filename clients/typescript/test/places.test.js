@@ -44,13 +44,17 @@ for (const [way, options] of Object.entries({ "on a stream": {}, "over HTTP": { 
       order.push(name);
       await hold.unlock();
     };
-    const away = enqueue(new Holdfast(proxy.url, options), "behind the proxy");
+    const proxied = new Holdfast(proxy.url, options);
+    const away = enqueue(proxied, "behind the proxy");
     await untilWaiting(direct, "x", 1);
     const other = enqueue(direct, "direct");
     await untilWaiting(direct, "x", 2);
     proxy.cut();
     await until(() => proxy.passed.locks === 2);
-    for (let i = 0; i < 3; i++) assert.equal(await direct.check("x"), true); // the server has read the request by then
+    // The server must receive the resent request before the unlock. It reads a stream in order, so a later response proves that. Over
+    // HTTP nothing does, so allow it time.
+    assert.equal(await proxied.check("x"), true);
+    if (options.fetch) await new Promise((resolve) => setTimeout(resolve, 1_500));
     await first.unlock();
     await Promise.all([away, other]);
     assert.deepEqual(order, ["behind the proxy", "direct"]);

@@ -10,13 +10,14 @@ import { Holdfast } from "holdfast-client";
 import { serve, timeout, until, untilWaiting } from "./server.js";
 
 const text = 0x81; // begins a message
+const [ping, pong] = [0x89, 0x8a]; // begin the control frames of a heartbeat
 
 /**
  * Starts a proxy before a server. It counts streams, their messages and lock requests over HTTP, can delay all data by some ms, and can
  * end all connections. `change` may change what the server sends.
  */
 async function serveLine(t, url, { delay = 0, change = (data) => data } = {}) {
-  const line = { streams: 0, messages: 0, plainLocks: 0, open: 0 };
+  const line = { streams: 0, messages: 0, plainLocks: 0, open: 0, pings: 0, pongs: 0 };
   const sockets = new Set();
   const proxy = createServer((client) => {
     const server = connect(new URL(url).port, "127.0.0.1");
@@ -26,6 +27,10 @@ async function serveLine(t, url, { delay = 0, change = (data) => data } = {}) {
       if (data.includes("GET /stream")) line.streams++;
       if (data.includes("POST /lock")) line.plainLocks++;
       if (data[0] === text) line.messages++;
+      if (data[0] === ping) line.pings++;
+    });
+    server.on("data", (data) => {
+      if (data[0] === pong) line.pongs++;
     });
     const pass = (from, to, change) => {
       sockets.add(from);
@@ -162,12 +167,14 @@ suite("the stream", { timeout: 240_000 }, () => {
     const hold = await holdfast.hold("x", { exp: 600_000 });
     const next = holdfast.hold("x");
     await untilWaiting(direct, "x", 1);
-    const left = async () => (await direct.get("x")).holders[0].exp;
+    const holder = async () => (await direct.get("x")).holders[0];
+    // The time from the grant to the expiry changes only when the lock is renewed.
+    const lifetime = ({ held, exp }) => held + exp;
     try {
-      const before = await left();
-      await until(async () => (await left()) < before - 1_000);
+      const before = lifetime(await holder());
+      await until(async () => (await holder()).held > 1_000);
       line.cut();
-      await until(async () => (await left()) > before - 500);
+      await until(async () => lifetime(await holder()) > before + 500);
     } finally {
       await hold.unlock(); // otherwise it keeps Node running until it has expired
       await (await next).unlock();
@@ -225,7 +232,8 @@ suite("the stream", { timeout: 240_000 }, () => {
     let seconds = 0;
     for (; other.open > 0; seconds++) {
       t.mock.timers.tick(1_000);
-      await new Promise((resolve) => setTimeout(resolve, 20)); // the server answers pings
+      await new Promise((resolve) => setTimeout(resolve, 20));
+      await until(() => other.pongs >= other.pings || other.open === 0); // the mocked clock must not outrun the server
     }
     assert.ok(seconds >= 60, `closed after ${seconds} s`);
   });

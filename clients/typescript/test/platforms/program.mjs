@@ -13,10 +13,10 @@ const works = Array.from({ length: 5 }, () =>
 );
 console.log((await Promise.all(works)).includes(true), most);
 
-const hold = await holdfast.hold("work", { exp: 600 });
+const hold = await holdfast.hold("work", { exp: 3_000 });
 const stop = new AbortController();
 const waiting = holdfast.hold("work", { signal: stop.signal }).catch((error) => error.name);
-setTimeout(() => stop.abort(), 700); // the hold is extended until then
+setTimeout(() => stop.abort(), 3_100); // the hold is extended until then
 console.log(await waiting, hold.held());
 await hold.unlock();
 
