@@ -33,8 +33,10 @@ class BusyTest(unittest.TestCase):
             self.crowd.append(sock)
 
     def leave(self):
-        while self.crowd:
-            self.crowd.pop().close()
+        # Empty the list first: the client gets in after the first close.
+        crowd, self.crowd = self.crowd, []
+        for sock in crowd:
+            sock.close()
 
     def test_client_waits_for_a_free_connection(self):
         self.fill()

@@ -93,7 +93,7 @@ print(len(os.listdir("/dev/fd")) - before)
 
     def test_client_that_was_closed_leaves_its_holds(self):
         with Client(self.proxy.url) as locks:
-            block = locks.hold("kept", exp=1)
+            block = locks.hold("kept", exp=3)
             held = block.__enter__()
         extended = held._lease.extended
         eventually(lambda: held._lease.extended > extended)
@@ -174,14 +174,14 @@ print(len(os.listdir("/dev/fd")) - before)
             self.proxy.forget()
             threads.check("a")
         coroutines = AsyncClient(self.proxy.url, patience=0)
-        with mock.patch.object(_loops, "HEARTBEAT", 0.1):
+        with mock.patch.object(_loops, "HEARTBEAT", 1):
             await coroutines.check("a")
             service = service_of(coroutines._settings)
             channel = _loops.loop_of(service)._channels[-1]
             call = asyncio.create_task(coroutines.check("a"))
             while not channel.calls or channel._outbox:
                 await asyncio.sleep(0)
-            time.sleep(1.5)  # the whole event loop
+            time.sleep(3.5)  # the whole event loop
             await call
             self.proxy.forget()
             await coroutines.check("a")

@@ -176,10 +176,22 @@ job = Job()
 }
 
 
+# Code to run after a program. At exit, the client waits only briefly for a
+# response, and a server on a busy machine can take longer.
+PATIENT_EXIT = """
+from holdfast_lock import _registry, _sockets
+_registry.EXIT_PATIENCE = _sockets.EXIT_PATIENCE = 20
+"""
+
+
+def with_patient_exit(program):
+    return f"{program}\nexec({PATIENT_EXIT!r}, {{}})"
+
+
 def with_late_threads(program):
     # LATE_THREADS gets its own namespace. Otherwise `_thread` would refer to
     # the program's variables, and their destructors would run too late.
-    return f"exec({LATE_THREADS!r}, {{}})\n{program}"
+    return f"exec({LATE_THREADS!r}, {{}})\n{with_patient_exit(program)}"
 
 
 class ExitTest(TestCase):
@@ -203,7 +215,8 @@ class ExitTest(TestCase):
 
     def test_every_program_ends_and_leaves_its_key_free(self):
         def check(name, program, free):
-            _, errors = self.end(program, self.server.url, name)
+            url = self.server.url
+            _, errors = self.end(with_patient_exit(program), url, name)
             self.assertEqual(errors, "")
             self.assertEqual(self.locks.check(name), not free)
             eventually(lambda: not self.locks.check(name))

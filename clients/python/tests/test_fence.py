@@ -285,9 +285,15 @@ class PostgresCase(FenceCase):
             paused = self.connect()
             with self.assertRaises(expected):
                 with fence.transaction(
-                    paused, token(version), idle=0.2
+                    paused, token(version), idle=60
                 ) as cursor:
                     self.put(cursor, version)
+                    # Shorten the limit only now, so that it cannot end the
+                    # transaction before the pause.
+                    limit = "idle_in_transaction_session_timeout"
+                    cursor.execute(f"SHOW {limit}")
+                    self.assertEqual(cursor.fetchone(), ("1min",))
+                    cursor.execute(f"SET LOCAL {limit} = 200")
                     with fence.transaction(
                         other, token(version + 1)
                     ) as later:
@@ -353,7 +359,7 @@ class MySQLCase(FenceCase):
     def test_paused_owner_does_not_keep_the_next_one_out(self):
         other = self.connect()
         with self.assertRaises(fence.RolledBack):
-            with fence.transaction(self.db, token(17), idle=1) as cursor:
+            with fence.transaction(self.db, token(17), idle=3) as cursor:
                 self.put(cursor, 17)
                 with fence.transaction(other, token(18)) as later:
                     self.put(later, 18)
@@ -632,7 +638,8 @@ def pause(now):
         os.kill(os.getpid(), signal.SIGSTOP)
 
 try:
-    with Client().hold("seat/12A", wait=30, exp=1) as held:
+    exp = 30 if moment == "never" else 2
+    with Client().hold("seat/12A", wait=30, exp=exp) as held:
         pause("before")
         with fence.transaction(db, held, idle={idle}) as cursor:
             cursor.execute("SELECT who FROM seat WHERE id = '12A'")

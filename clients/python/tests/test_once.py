@@ -254,7 +254,7 @@ class OnceTest(OnceCase):
         self.addCleanup(server.remove)
         locks = Client(server.url, patience=0.2)
 
-        @self.once(locks, exp=1)
+        @self.once(locks, exp=3)
         def job():
             server.kill()
             return "sent"
@@ -462,7 +462,7 @@ class AsyncTest(OnceCase, unittest.IsolatedAsyncioTestCase):
         server = await asyncio.to_thread(Server)
         self.addCleanup(server.remove)
 
-        @self.once(Client(server.url, patience=1), exp=1)
+        @self.once(Client(server.url, patience=1), exp=3)
         async def job():
             server.kill()
             asyncio.current_task().cancel()

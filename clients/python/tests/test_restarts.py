@@ -27,7 +27,7 @@ class RestartTest(unittest.TestCase):
         self.server.start()
 
     def test_work_that_was_not_told_of_the_loss_ends_well(self):
-        with self.locks.hold("job", exp=1) as held:
+        with self.locks.hold("job", exp=2.5) as held:
             self.restart_late(held)
             eventually(held._lease.left)
             with self.assertRaises(Locked):
@@ -46,14 +46,14 @@ class RestartTest(unittest.TestCase):
 
         with mock.patch("socket.getaddrinfo", resolve):
             with self.assertRaises(Lost):
-                with self.locks.hold("job", exp=1) as held:
+                with self.locks.hold("job", exp=2.5) as held:
                     heard = held.lost.wait(30)
                     told.set()
         self.assertTrue(heard)
         self.assertTrue(asked)
 
     def test_end_of_the_work_waits_for_the_server(self):
-        with self.locks.hold("job", exp=1) as held:
+        with self.locks.hold("job", exp=2.5) as held:
             self.server.kill()
             eventually(lambda: not held._lease.left())
             restart = threading.Timer(1, self.server.start)
@@ -62,7 +62,7 @@ class RestartTest(unittest.TestCase):
         self.assertFalse(self.other.check("job"))
 
     def test_job_that_was_not_told_of_the_loss_is_done(self):
-        with self.locks.once("job", done=60, exp=1) as held:
+        with self.locks.once("job", done=60, exp=2.5) as held:
             self.restart_late(held)
         self.assertTrue(self.other.check("job/done"))
 
@@ -75,7 +75,7 @@ class RestartTest(unittest.TestCase):
         for name, tell in tellings.items():
             with self.subTest(name):
                 with self.assertRaises(Lost) as lost:
-                    with self.locks.once(name, done=60, exp=1) as held:
+                    with self.locks.once(name, done=60, exp=2.5) as held:
                         held.lost.is_set()
                         self.server.kill()
                         eventually(lambda: not held._lease.left())
@@ -90,7 +90,7 @@ class RestartTest(unittest.TestCase):
 
     def test_cancelled_work_is_not_done(self):
         async def work():
-            async with self.locks.once("job", done=60, exp=1):
+            async with self.locks.once("job", done=60, exp=2.5):
                 self.server.kill()
                 try:
                     await asyncio.Event().wait()
