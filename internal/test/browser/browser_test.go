@@ -268,12 +268,12 @@ func loadsAgain(err error) bool {
 	}, func(text string) bool { return strings.Contains(err.Error(), text) })
 }
 
-// waitLive waits until the UI reports that it is connected and up to date, and until its request
-// for the event stream has been answered. The UI can miss an event that happens before that.
+// waitLive waits until the UI reports that it is connected and up to date, and until the server
+// has responded to its request for the event stream. The UI can miss an earlier event.
 func (p *tab) waitLive() *tab {
 	p.t.Helper()
 	p.want(`document.getElementById("state")?.dataset.state`, `"live"`) // not there while the page is loaded
-	p.want(`document.getElementById("state")?.dataset.events`, `"answered"`)
+	p.want(`document.getElementById("state")?.dataset.events`, `"responded"`)
 	return p
 }
 

@@ -142,7 +142,7 @@ function caughtUp() {
 
 const on = {
   live(resumed) {
-    mark($("state"), "events", "answered");
+    mark($("state"), "events", "responded");
     if (lost) header.refresh();
     lost = undefined;
     watching = true;
@@ -153,7 +153,7 @@ const on = {
     missed = resumed ? setTimeout(caughtUp, MISSED) : 0;
   },
   forbidden() {
-    mark($("state"), "events", "answered");
+    mark($("state"), "events", "responded");
     watching = false;
   },
   lost(error) {
