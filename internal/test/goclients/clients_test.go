@@ -72,8 +72,10 @@ func TestRedsync(t *testing.T) {
 	if err := a.PExpire(t.Context(), "go", 300*time.Millisecond).Err(); err != nil {
 		t.Fatal(err)
 	}
-	for other.Lock() != nil { // until it has expired
-		time.Sleep(50 * time.Millisecond)
+	for deadline := time.Now().Add(time.Minute); other.Lock() != nil; time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the lock is still held after a minute; want it to expire after 300 ms")
+		}
 	}
 }
 
