@@ -1,0 +1,72 @@
+package netns
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+
+	"golang.org/x/net/dns/dnsmessage"
+)
+
+// UseNameServers makes all hosts resolve names through DNS instead of /etc/hosts. They query the
+// given servers in order. A name server stops permanently when its host is powered off; for a
+// temporary outage, use [Host.Drop].
+func (n *Network) UseNameServers(servers ...*Host) error {
+	var resolvConf strings.Builder
+	for _, h := range servers {
+		var conn net.PacketConn
+		space := h.namespace()
+		err := space.enter(func() (err error) {
+			conn, err = net.ListenPacket("udp", net.JoinHostPort(h.Addr().String(), "53"))
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		context.AfterFunc(space.ctx, func() { conn.Close() })
+		go n.serveNames(conn)
+		fmt.Fprintln(&resolvConf, "nameserver", h.Addr())
+	}
+	return n.configureResolver("", resolvConf.String())
+}
+
+// serveNames responds to DNS queries until conn is closed.
+func (n *Network) serveNames(conn net.PacketConn) {
+	packet := make([]byte, 1500)
+	for {
+		size, sender, err := conn.ReadFrom(packet)
+		if err != nil {
+			return
+		}
+		var query dnsmessage.Message
+		err = query.Unpack(packet[:size])
+		if err != nil || len(query.Questions) != 1 {
+			continue
+		}
+		response, err := n.resolve(query).Pack()
+		if err != nil {
+			continue
+		}
+		conn.WriteTo(response, sender) // the resolver retries if the response is lost
+	}
+}
+
+func (n *Network) resolve(query dnsmessage.Message) *dnsmessage.Message {
+	response := &dnsmessage.Message{
+		Header:    dnsmessage.Header{ID: query.ID, Response: true, Authoritative: true, RecursionAvailable: true},
+		Questions: query.Questions,
+	}
+	question := query.Questions[0]
+	h := n.Host(strings.TrimSuffix(question.Name.String(), "."))
+	switch {
+	case h == nil:
+		response.RCode = dnsmessage.RCodeNameError
+	case question.Type == dnsmessage.TypeA:
+		response.Answers = []dnsmessage.Resource{{
+			Header: dnsmessage.ResourceHeader{Name: question.Name, Class: dnsmessage.ClassINET},
+			Body:   &dnsmessage.AResource{A: h.Addr().As4()},
+		}}
+	}
+	return response
+}

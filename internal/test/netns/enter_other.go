@@ -1,0 +1,5 @@
+//go:build !linux
+
+package netns
+
+func (*namespace) enter(func() error) error { return ErrNotPermitted }
