@@ -2,32 +2,7 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import { Holdfast } from "holdfast-client";
-
-let epoch = Date.now(); // each test starts later than the one before it has ended
-
-/** Replaces the clock, and returns a function that advances it by a number of ms. */
-function useVirtualTime(t) {
-  epoch += 3_600_000;
-  t.mock.timers.enable({ apis: ["setTimeout", "Date"], now: epoch });
-  t.mock.method(performance, "now", () => Date.now());
-  return async (ms) => {
-    for (let passed = 0; passed < ms; passed += 50) {
-      await new Promise(setImmediate);
-      t.mock.timers.tick(50);
-    }
-  };
-}
-
-/** Returns a response that arrives after `ms`, or never. It rejects when the request is aborted. */
-function respond({ signal }, ms, response) {
-  return new Promise((resolve, reject) => {
-    const timer = ms === undefined ? undefined : setTimeout(() => resolve(response()), ms);
-    signal.addEventListener("abort", () => {
-      clearTimeout(timer);
-      reject(signal.reason);
-    });
-  });
-}
+import { respond, useVirtualTime } from "./virtual.js";
 
 /** Starts lock requests that wait for an hour. Returns their errors so far, and aborts them after the test. */
 function startWaiters(t, holdfast, count) {
