@@ -7,7 +7,10 @@ import { promisify } from "node:util";
 import { Holdfast } from "holdfast-client";
 import { newCertificate, serve, serveHTTP, timeout, unusedURL } from "./server.js";
 
-const dispatcherKey = Symbol.for("undici.globalDispatcher.1");
+void Headers; // makes Node create its agent
+
+/** Where the fetch of this version of Node looks for its agent. */
+const dispatcherKey = Symbol.for(`undici.globalDispatcher.${parseInt(process.versions.undici) >= 8 ? 2 : 1}`);
 
 suite("exchange", { timeout: 120_000 }, () => {
   test("a global fetch that the program has replaced sends the requests", async (t) => {
@@ -30,7 +33,7 @@ suite("exchange", { timeout: 120_000 }, () => {
     assert.equal(stdout, "true\n");
   });
 
-  const reject = `(_, handler) => { asked++; handler.onError(new Error("the network is off")); return true; }`;
+  const reject = `() => { asked++; throw new Error("the network is off"); }`;
   for (const [name, setup] of Object.entries({
     "a fetch": `globalThis.fetch = async () => { asked++; throw new TypeError("undici is mocked"); };`,
     "a mock agent": `globalThis[key] = { dispatch: ${reject} };`,
@@ -42,7 +45,7 @@ suite("exchange", { timeout: 120_000 }, () => {
       const { url } = await serve(t);
       const program = `
         void Headers; // makes Node create its agent
-        const key = Symbol.for("undici.globalDispatcher.1");
+        const key = Symbol.for("${dispatcherKey.description}");
         const agent = globalThis[key];
         let asked = 0;
         ${setup}
