@@ -9,7 +9,7 @@ const run = (...args) => execFileSync(process.execPath, args, { cwd, stdio: ["ig
 
 const compiler = "node_modules/typescript/bin/tsc";
 if (!existsSync(new URL(compiler, import.meta.url))) {
-  run(process.env.npm_execpath, "ci", "--ignore-scripts", "--prefer-offline", "--silent");
+  run(process.env.npm_execpath, "ci", "--include=dev", "--ignore-scripts", "--prefer-offline", "--silent");
 }
 rmSync(new URL("dist", import.meta.url), { recursive: true, force: true });
 run(compiler);

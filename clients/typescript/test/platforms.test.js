@@ -5,7 +5,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { delimiter, join, relative } from "node:path";
 import { after, before, suite, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { packages } from "./platforms/install.js";
@@ -63,6 +63,29 @@ suite("platforms", { timeout: 2 * patience }, () => {
       const { url } = await serve(t);
       assert.equal(await run(join(modules, path), [...args, "program.mjs", url]), expected);
       assert.equal(await run(join(modules, path), [...args, "program.cjs", url]), "false\n");
+    });
+  }
+
+  for (const name of ["npm 10", "npm 12"]) {
+    withInstalled(name, `the documented installation from a fresh clone, with ${name}`, async (t, modules) => {
+      const node = join(installed, "Node 26/node_modules", packages["Node 26"].replace(/@.*/, ""), "bin");
+      if (!existsSync(node)) return t.skip(`${packages["Node 26"]} is not available`);
+      const [clone, app] = [join(program, name, "clone"), join(program, name, "app")];
+      const isSource = (file) => !["LICENSE", "dist", "node_modules"].includes(relative(client, file));
+      cpSync(client, join(clone, "clients/typescript"), { recursive: true, filter: isSource });
+      cpSync(join(client, "../../LICENSE"), join(clone, "LICENSE"));
+      mkdirSync(app);
+      writeFileSync(join(app, "package.json"), "{}");
+      cpSync(join(program, "program.cjs"), join(app, "program.cjs"));
+
+      const guide = readFileSync(join(client, "../../docs/typescript.md"), "utf8");
+      const commands = guide.match(/^npm (pack|install) .*/gm).join("\n").replaceAll("/path/to/clone", "../clone").replace("VERSION", "*");
+      // A production build omits development dependencies, such as the compiler, by default.
+      const env = { NODE_ENV: "production", PATH: [node, join(modules, ".bin"), process.env.PATH].join(delimiter) };
+      await run("sh", ["-ec", `cd "$0"\n${commands}`, app], env);
+      rmSync(clone, { recursive: true });
+      assert.ok(existsSync(join(app, "node_modules/holdfast-client")), "the package is not installed in the project");
+      assert.equal(await run(process.execPath, [join(app, "program.cjs"), (await serve(t)).url]), "false\n");
     });
   }
 

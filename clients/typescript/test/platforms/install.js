@@ -15,6 +15,8 @@ export const packages = {
   Deno: `@deno/${process.platform}-${process.arch}-glibc@2.9.6`,
   "Node 20.0": `${node}@20.0.0`, // which has no WebSocket for the client
   "Node 26": `${node}@26.15.1`,
+  "npm 10": "npm@10.9.11",
+  "npm 12": "npm@12.2.3", // which runs in Node 26
 };
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
