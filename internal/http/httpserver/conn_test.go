@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/access/certs"
 	"holdfast/internal/test/bubble"
 )
 
@@ -85,7 +87,7 @@ func TestWriteToClientThatDoesNotReadFails(t *testing.T) {
 		{"not read", 0, tracker, 2 * WriteTimeout},
 		{"not read, later", WriteTimeout - time.Second, tracker, WriteTimeout + time.Second},
 		{"read in time after an hour", time.Hour, WriteTimeout - time.Second, 0},
-		{"not read after an hour", time.Hour, tracker, WriteTimeout},
+		{"not read after an hour", time.Hour, tracker, 2 * WriteTimeout},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -118,6 +120,31 @@ func TestWriteToClientThatDoesNotReadFails(t *testing.T) {
 			})
 		})
 	}
+}
+
+// On the peer port, conn wraps a TLS connection, which a single write timeout breaks permanently.
+func TestTLSConnectionOutlivesWriteTimeout(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		made, err := certs.NewCA("test", time.Now(), time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pair, err := tls.X509KeyPair(made.Cert, made.Key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		near, far := net.Pipe()
+		defer near.Close()
+		defer far.Close()
+		go io.Copy(io.Discard, tls.Client(far, &tls.Config{InsecureSkipVerify: true}))
+		on := &conn{Conn: tls.Server(near, &tls.Config{Certificates: []tls.Certificate{pair}})}
+		for _, idle := range []time.Duration{0, WriteTimeout - time.Second, 2 * time.Second, 2 * WriteTimeout, time.Hour} {
+			time.Sleep(idle)
+			if _, err := on.Write([]byte("data")); err != nil {
+				t.Fatalf("write after a pause of %v: %v; want no error", idle, err)
+			}
+		}
+	})
 }
 
 // After an error response, net/http closes only the sending side of the connection at first. It
