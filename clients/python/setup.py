@@ -21,4 +21,6 @@ def version() -> str:
     return f"{RELEASE}+{int(commits)}"
 
 
-setup(version=version())
+# No spelling of the license in pyproject.toml suits both old and new versions
+# of setuptools.
+setup(version=version(), license="GPL-3.0-only")

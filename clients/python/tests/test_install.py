@@ -72,3 +72,7 @@ class InstallTest(TestCase):
         self.pip("wheel", "-w", "wheels", str(source))
         (wheel,) = (self.directory / "wheels").iterdir()
         self.assert_installed(str(wheel))
+        (text,) = self.directory.glob("installed/*.dist-info/**/LICENSE")
+        self.assertEqual(
+            text.read_text(), (REPOSITORY / "LICENSE").read_text()
+        )
