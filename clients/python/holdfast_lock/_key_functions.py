@@ -5,7 +5,9 @@ client. Any change to these rules must preserve the keys that they produce
 correctly today.
 """
 
+import functools
 import inspect
+import warnings
 from collections import OrderedDict
 from collections.abc import Callable
 from inspect import BoundArguments, Parameter, Signature
@@ -56,7 +58,8 @@ def _candidates(
 
     In these cases, the first choice is to pass the arguments to `key` exactly
     as the caller passed them. If they do not fit, `key` receives them in the
-    order of the parameters of `function`.
+    order of the parameters of `function`. The `self` or `cls` of a method
+    never replaces a default value of `key`.
     """
     try:
         signature = inspect.signature(key)
@@ -83,7 +86,10 @@ def _candidates(
     if by_name and not is_variadic and (names or not takes_positional):
         return [by_name]
 
-    candidates = [given, with_defaults, in_order]
+    candidates = [
+        _without_receiver(candidate, signature, call)
+        for candidate in (given, with_defaults, in_order)
+    ]
     if by_name and names:
         candidates.insert(1, by_name)
     fitting, consistent = [], []
@@ -99,7 +105,50 @@ def _candidates(
         # decorated function receives.
         if all(bound.arguments[name] is values[name] for name in names):
             consistent.append(candidate)
+    named = [p for p in parameters if p.kind in _POSITIONAL]
+    if values and not names and named and _has_default(named[0]):
+        _warn_of_ambiguity(key, named[0].name)
+        return fitting or [by_name or given]
     return consistent or fitting or [given]
+
+
+def _has_default(parameter: Parameter) -> bool:
+    return parameter.default is not parameter.empty
+
+
+def _without_receiver(
+    arguments: Arguments, key: Signature, call: BoundArguments
+) -> Arguments:
+    """Returns `arguments` for a key function with the signature `key`. If
+    `call` is a method call, and its `self` or `cls` would replace a default
+    value, that parameter is matched by name or keeps its default instead."""
+    is_method = next(iter(call.arguments), None) in ("self", "cls")
+    first = next(iter(key.parameters.values()), None)
+    if not (is_method and arguments.args and first and _has_default(first)):
+        return arguments
+    value = call.arguments.get(first.name, first.default)
+    return Arguments((value, *arguments.args[1:]), arguments.kwargs)
+
+
+def _warn_of_ambiguity(key: KeyFunction, name: str) -> None:
+    """Warns that the parameter `name` of `key` has two readings: in `lambda
+    n=1:` it expects an argument, but in `lambda tenant=tenant:` it binds a
+    variable."""
+    code = getattr(inspect.unwrap(key), "__code__", None)
+    _warn_once(
+        f"the key function's parameter {name!r} has a default value and "
+        "matches no parameter of the decorated function, so the key may be "
+        f"wrong. To keep the default, write `lambda *, {name}=...:`. To "
+        "receive an argument, write `lambda NAME:` with the name that the "
+        "decorated function uses",
+        code.co_filename if code else "<key function>",
+        code.co_firstlineno if code else 0,
+    )
+
+
+@functools.cache
+def _warn_once(message: str, filename: str, line: int) -> None:
+    warnings.warn_explicit(message, RuntimeWarning, filename, line)
 
 
 def _match_by_name(
@@ -111,7 +160,7 @@ def _match_by_name(
     for name, parameter in signature.parameters.items():
         if name in values:
             named[name] = values[name]
-        elif parameter.default is parameter.empty:
+        elif not _has_default(parameter):
             return None
     bound = BoundArguments(signature, named)
     return Arguments(bound.args, bound.kwargs)

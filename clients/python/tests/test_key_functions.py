@@ -1,6 +1,7 @@
 """Keys that depend on the arguments of a decorated function."""
 
 import functools
+import warnings
 from unittest.mock import call
 
 from .harness import TestCase
@@ -26,6 +27,10 @@ def schedule(function, self):
     pass
 
 
+def method(self, number=1):
+    pass
+
+
 @functools.wraps(report)
 def report_of_monday():
     """A wrapper that supplies an argument itself."""
@@ -42,6 +47,8 @@ BY_NAME = [
     (send, lambda user: user, call("hello", "ann"), "ann"),
     (mail, lambda user, n=1: f"{user}/{n}", call("ann", n=2), "ann/2"),
     (schedule, lambda function: function, call(function="f", self=1), "f"),
+    (method, lambda self=None: self, call("object"), "object"),
+    (lambda: None, lambda name="bound": name, call(), "bound"),
 ]
 
 AS_GIVEN = [
@@ -50,9 +57,9 @@ AS_GIVEN = [
     (report, lambda *args: f"{args}", call(3), "(3,)"),
     (report, lambda *_, **kw: f"{kw.get('day')}", call(day=3), "3"),
     (report, "{}".format, call(3), "3"),
-    (page, lambda n=1: f"{n}", call(2), "2"),
     (mail, lambda *args, **kwargs: f"{args}{kwargs}", call(2), "(2,){}"),
     (report_of_monday, lambda: "monday", call(), "monday"),
+    (method, lambda o, n=1: f"{o}/{n}", call("object", 2), "object/2"),
 ]
 
 # The arguments as given do not fit, or contradict the parameter names.
@@ -60,7 +67,6 @@ REARRANGED = [
     (report, lambda d: f"{d}", call(day=3), "3"),
     (report, lambda d, v: f"{d}/{v}", call(3), "3/False"),
     (report, lambda *args, **_: f"{args[0]}", call(day=3), "3"),
-    (page, lambda n=1: f"{n}", call(number=2), "2"),
     (page, lambda number, **_: f"{number}", call(), "1"),
     (page, lambda number=9, **_: f"{number}", call(), "1"),
     (mail, lambda *args: f"{args}", call(user=2), "(2,)"),
@@ -68,9 +74,24 @@ REARRANGED = [
     (send, lambda *_, **kw: kw["kind"], call("hello", "ann"), "daily"),
 ]
 
+# All parameters of the key function have defaults, and no name matches.
+AMBIGUOUS = [
+    (page, lambda n=1: f"{n}", call(2), "2"),
+    (page, lambda n=1: f"{n}", call(number=2), "2"),
+    (report, lambda name="bound": name, call(3, True), "bound"),
+    (method, lambda day="today": day, call("object"), "today"),
+    (method, lambda day="today": day, call("object", 2), "today"),
+    (method, lambda day="today", **_: day, call("object"), "today"),
+    (method, lambda o="x", n=1: f"{o}/{n}", call("object", 2), "x/2"),
+    (lambda cls: None, lambda day="today": day, call("class"), "today"),
+]
+
 
 class KeyFunctionTest(TestCase):
-    def assert_keys(self, cases):
+    def assert_keys(self, cases, warning_count=0):
+        """Checks the key of each case, and returns the warnings."""
+        warned = self.enterContext(warnings.catch_warnings(record=True))
+        warnings.simplefilter("always", RuntimeWarning)
         decorators = {
             "hold": self.locks.hold,
             "once": functools.partial(self.locks.once, done=60),
@@ -82,6 +103,8 @@ class KeyFunctionTest(TestCase):
                     held = job(*arguments.args, **arguments.kwargs)
                     self.locks.force(f"{expected}/done")
                     self.assertEqual(held, [expected])
+        self.assertEqual(len(warned), warning_count, list(map(str, warned)))
+        return warned
 
     def listing_keys(self, function):
         """Returns a function with the same signature that returns the keys of
@@ -103,8 +126,14 @@ class KeyFunctionTest(TestCase):
     def test_arguments_that_do_not_fit_are_rearranged(self):
         self.assert_keys(REARRANGED)
 
+    def test_ambiguous_key_function_warns_once(self):
+        for warning in self.assert_keys(AMBIGUOUS, len(AMBIGUOUS)):
+            self.assertEqual(warning.filename, __file__)
+            self.assertRegex(
+                str(warning.message), r"`lambda \*, \w+=.*`lambda NAME:`"
+            )
+
     def test_key_function_that_fits_no_call_is_an_error(self):
-        """Calling it with its default would give every job the same key."""
-        job = self.locks.once(lambda d=1: f"{d}", done=60)(report)
+        job = self.locks.once(lambda d: f"{d}", done=60)(report)
         with self.assertRaises(TypeError):
             job(3, True)
