@@ -1,7 +1,8 @@
 import { settled } from "./abort.js";
 import { addressesOf, isName } from "./addresses.js";
 import { sleep } from "./clock.js";
-import { isDirect } from "./exchange.js";
+import { acceptsAgent } from "./exchange.js";
+import { AnswerTimeout, type Failure } from "./failure.js";
 import type { Server } from "./server.js";
 
 /** How many ms each server has to answer a ping before the one that comes after it, and may have failed later. */
@@ -18,11 +19,14 @@ export class Servers {
   outdated: boolean;
   readonly #given: readonly Server[]; // one for each URL
   readonly #named: boolean; // the client has names to look up
+  readonly #direct: () => boolean;
+  #metServer = false; // a failure has shown that the requests probably reach no mock
   #list: readonly Server[];
   #finding: Promise<void> | undefined;
 
   /** With `looksUp`, the client itself looks up names, as far as no proxy does. */
-  constructor(given: readonly Server[], looksUp: boolean) {
+  constructor(given: readonly Server[], looksUp: boolean, direct: () => boolean) {
+    this.#direct = direct;
     this.current = given[0]!;
     this.#given = given;
     this.#list = given;
@@ -40,7 +44,8 @@ export class Servers {
   }
 
   /** Goes to the next server, since this one has failed. */
-  leave(server: Server): void {
+  leave(server: Server, { error }: Failure): void {
+    this.#metServer ||= server.identified || error.cause instanceof AnswerTimeout;
     if (this.current !== server) return; // another call has done so
     this.current = this.#list[(this.#list.indexOf(server) + 1) % this.#list.length]!;
     this.outdated = this.#named;
@@ -48,7 +53,8 @@ export class Servers {
 
   /** Looks up the names, before the first call and after failures. A server that works stays, whatever has become of its name. */
   async find(signal: AbortSignal | undefined): Promise<void> {
-    if (!isDirect()) return;
+    // A mock expects no pings, so a replaced fetch gets the plain name until that fails.
+    if (!this.#direct() && !(this.#metServer && acceptsAgent())) return;
     this.#finding ??= this.#find().finally(() => {
       this.#finding = undefined;
       this.outdated = false;

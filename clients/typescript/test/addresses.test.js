@@ -102,6 +102,35 @@ suite("addresses", { timeout: 120_000, skip }, () => {
     assert.ok(at[two].requests.length > 0);
   });
 
+  test("a wrapper of the global fetch sees every call, and the client still leaves a silent address", async (t) => {
+    const { url, at, token } = await serveAt(t, [one, two]);
+    resolve(t, [one, two]);
+    const wrapper = t.mock.method(globalThis, "fetch");
+    const holdfast = new Holdfast(url, { token });
+    const grant = await holdfast.lock("x", { exp: 60_000 });
+    at[one].silent = true;
+    assert.deepEqual(await holdfast.unlock(grant), ["x"]);
+    const paths = wrapper.mock.calls.map((call) => call.arguments[0].pathname);
+    assert.deepEqual(paths.filter((path) => path !== "/ping"), ["/lock", "/unlock", "/unlock"]);
+  });
+
+  test("a mock of the global fetch gets no pings and causes no lookup, even if it fails", async (t) => {
+    const lookups = resolve(t, [one, two]);
+    const { mock } = t.mock.method(globalThis, "fetch", async () => Response.json({ locked: true }));
+    mock.mockImplementationOnce(() => Promise.reject(new TypeError("fetch failed")));
+    assert.equal(await new Holdfast("http://locks.test").check("x"), true);
+    assert.deepEqual([mock.callCount(), lookups()], [2, 0]);
+  });
+
+  test("a mock that is installed after the lookup is not bypassed", async (t) => {
+    const { url, token } = await serveAt(t, [one, two]);
+    resolve(t, [one, two]);
+    const holdfast = new Holdfast(url, { token });
+    assert.equal(await holdfast.check("x"), false);
+    t.mock.method(globalThis, "fetch", async () => Response.json({ locked: true }));
+    assert.equal(await holdfast.check("x"), true);
+  });
+
   test("a program with its own fetch looks up names itself", async (t) => {
     const lookups = resolve(t, [one, two]);
     const fetch = async () => new Response('{"locked":false}');

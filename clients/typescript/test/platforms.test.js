@@ -9,13 +9,19 @@ import { delimiter, join, relative } from "node:path";
 import { after, before, suite, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { packages } from "./platforms/install.js";
-import { serve, until } from "./server.js";
+import { serve, serveHTTP, until } from "./server.js";
 
 const installed = process.env.HOLDFAST_TEST_PLATFORMS;
 const client = fileURLToPath(new URL("..", import.meta.url));
 
 /** For how many ms all tests together wait for what is being installed. */
 const patience = 180_000;
+
+/** Returns the variables that make Bun use this proxy for all hosts, or no proxy for "". */
+function bunProxy(url) {
+  const variables = Object.entries({ HTTP_PROXY: url, HTTPS_PROXY: url, ALL_PROXY: url, NO_PROXY: "" });
+  return Object.fromEntries(variables.flatMap(([name, value]) => [[name, value], [name.toLowerCase(), value]]));
+}
 
 suite("platforms", { timeout: 2 * patience }, () => {
   const began = performance.now();
@@ -108,6 +114,20 @@ suite("platforms", { timeout: 2 * patience }, () => {
       await run(process.execPath, [join(modules, args[0]), ...args.slice(1), "--testTimeout=60000", "timers"], { HOLDFAST_SERVER: url });
     });
   }
+
+  withInstalled("vitest", "happy-dom", async (t, modules) => {
+    const args = ["run", "--globals", "--environment=happy-dom", "--testTimeout=60000", "dom.test"];
+    await run(process.execPath, [join(modules, "vitest/vitest.mjs"), ...args], { HOLDFAST_SERVER: (await serve(t)).url });
+  });
+
+  withInstalled("Bun", "Bun, with many waiting calls, mocks and a proxy", async (t, modules) => {
+    const bun = join(modules, packages.Bun.replace(/@[^@]*$/, ""), "bin/bun");
+    const { url } = await serve(t);
+    await run(bun, ["test", "--timeout=60000", "./bun.test.mjs"], { HOLDFAST_SERVER: url, ...bunProxy("") });
+    const proxy = await serveHTTP(t, (_, response) => response.end('{"locked":true}'));
+    const check = `console.log(await new (require("holdfast-client").Holdfast)("${url}").check("free"))`;
+    assert.equal(await run(bun, ["-e", check], bunProxy(proxy)), "true\n");
+  });
 
   withInstalled("TypeScript 4.9", "TypeScript 4.9 without skipLibCheck", async (t, modules) => {
     const options = { noEmit: true, strict: true, skipDefaultLibCheck: true, target: "es2022", lib: ["es2022", "dom"], types: [] };

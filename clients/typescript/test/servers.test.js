@@ -199,7 +199,7 @@ suite("servers", { timeout: 120_000 }, () => {
         return new Response('{"locked":true}');
       };
       const call = new Holdfast("http://server", { fetch }).check("x");
-      if (attempts === 1) await assert.rejects(call, { code: "unavailable", message: /vitest-environment node/ });
+      if (attempts === 1) await assert.rejects(call, { code: "unavailable", message: /direct: true.*vitest-environment node/ });
       else assert.equal(await call, true);
       assert.equal(asked, attempts);
     }

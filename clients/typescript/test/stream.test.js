@@ -118,6 +118,17 @@ suite("the stream", { timeout: 240_000 }, () => {
     assert.deepEqual([line.plainLocks, line.streams], [4, 1]);
   });
 
+  test("the option direct decides whether the global fetch is bypassed", async (t) => {
+    const line = await serveLine(t, (await serve(t)).url);
+    await new Holdfast(line.url, { direct: false }).lock("x", { exp: 60_000 });
+    assert.deepEqual([line.plainLocks, line.streams], [1, 0]);
+    const { mock } = t.mock.method(globalThis, "fetch");
+    const holdfast = new Holdfast(line.url, { direct: true });
+    await holdfast.lock("y", { exp: 60_000 });
+    assert.equal((await holdfast.list()).locks.length, 2);
+    assert.deepEqual([line.plainLocks, line.streams, mock.callCount()], [1, 1, 0]);
+  });
+
   test("more calls than a stream carries take another one", async (t) => {
     const line = await serveLine(t, (await serve(t)).url);
     const holdfast = new Holdfast(line.url);

@@ -10,7 +10,7 @@ const node = `node-${process.platform}-${process.arch}`;
 export const packages = {
   "TypeScript 4.9": "typescript@4.9.5",
   jest: "jest@30.5.2",
-  vitest: "vitest@4.1.12",
+  vitest: "vitest@4.1.12 happy-dom@20.14.6",
   Bun: `@oven/bun-${process.platform}-${process.arch}@1.4.4`,
   Deno: `@deno/${process.platform}-${process.arch}-glibc@2.9.6`,
   "Node 20.0": `${node}@20.0.0`, // which has no WebSocket for the client
@@ -25,7 +25,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   for (const [name, source] of Object.entries(packages)) {
     const directory = join(to, `${name} (incomplete)`);
     mkdirSync(directory, { recursive: true });
-    const { status } = spawnSync(process.execPath, [process.env.npm_execpath, "install", ...flags, "--prefix", directory, source]);
+    const { status } = spawnSync(process.execPath, [process.env.npm_execpath, "install", ...flags, "--prefix", directory, ...source.split(" ")]);
     if (status !== 0) {
       rmSync(directory, { recursive: true });
       mkdirSync(directory);
