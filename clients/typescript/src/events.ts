@@ -1,13 +1,23 @@
 import { onAbort } from "./abort.js";
 import { nextBackoff } from "./caller.js";
 import { sleep } from "./clock.js";
+import { untilDown, type Failover } from "./failover.js";
 import { queryString } from "./url.js";
 
 /** After how many ms without a byte a server counts as unreachable. It sends a heartbeat every 15 s. */
 const maxSilence = 45_000;
 
+/** Heartbeats are too rare to show quickly that a server is down, so a quiet server is pinged. */
+const downCheck = { every: 4_000, patience: 5_000 };
+
+/** An open stream of events, and the way to leave its server. */
+export interface EventStream {
+  body: ReadableStream<Uint8Array>;
+  failover: Failover;
+}
+
 /** Opens a stream of events at the first server that answers. */
-export type OpenEvents = (path: string, signal: AbortSignal | undefined) => Promise<ReadableStream<Uint8Array>>;
+export type OpenEvents = (path: string, signal: AbortSignal | undefined) => Promise<EventStream>;
 
 /** What is used of an event. `connected` says that the stream was opened, and that earlier events may be missing. */
 export interface ServerEvent {
@@ -34,7 +44,7 @@ export async function* events(
         yield { ...(JSON.parse(fieldOf(part, "data") ?? "{}") as { key?: string }), type };
       }
     } finally {
-      void stream.cancel().catch(() => {}); // if its reader has not done so
+      void stream.body.cancel().catch(() => {}); // if its reader has not done so
     }
   }
 }
@@ -47,15 +57,20 @@ function fieldOf(event: string, name: string): string | undefined {
 }
 
 /** Returns the events of a stream, as text, until it ends, breaks or is silent. */
-async function* parts(stream: ReadableStream<Uint8Array>, signal: AbortSignal | undefined): AsyncGenerator<string, void, undefined> {
-  const reader = stream.pipeThrough(new TextDecoderStream() as ReadableWritablePair<string, Uint8Array>).getReader();
+async function* parts({ body, failover }: EventStream, signal: AbortSignal | undefined): AsyncGenerator<string, void, undefined> {
+  const reader = body.pipeThrough(new TextDecoderStream() as ReadableWritablePair<string, Uint8Array>).getReader();
   const end = () => void reader.cancel().catch(() => {});
   const unregister = onAbort(signal, end);
   let rest = "";
   try {
     for (;;) {
       const timer = setTimeout(end, maxSilence);
-      const { done, value } = await reader.read().finally(() => clearTimeout(timer));
+      const quiet = new AbortController();
+      void untilDown(failover, downCheck, quiet.signal).then((down) => down && end());
+      const { done, value } = await reader.read().finally(() => {
+        clearTimeout(timer);
+        quiet.abort();
+      });
       if (done) return;
       const parts = (rest + value).split("\n\n");
       rest = parts.pop()!;

@@ -102,6 +102,43 @@ suite("addresses", { timeout: 120_000, skip }, () => {
     assert.ok(at[two].requests.length > 0);
   });
 
+  test("a new client waits for a lookup that takes longer than a request may", async (t) => {
+    const { url, token } = await serveAt(t, [one]);
+    t.mock.method(dns, "lookup", (_, __, callback) => void setTimeout(callback, 5_500, null, [{ address: one, family: 4 }]).unref());
+    const holdfast = new Holdfast(url, { token, patience: 0 });
+    assert.deepEqual([await holdfast.check("x"), (await holdfast.list()).locks], [false, []]);
+  });
+
+  const failWith = (code) => (_, __, callback) => setImmediate(callback, Object.assign(new Error(code), { code }));
+  for (const [trouble, lookup] of Object.entries({ hang: () => {}, fail: failWith("EAI_AGAIN") })) {
+    test(`a running client fails over to a known address while lookups ${trouble}`, async (t) => {
+      const { url, at, token } = await serveAt(t, [one, two]);
+      const addresses = { "locks.test": one, "other.test": two };
+      const { mock } = t.mock.method(dns, "lookup", (host, _, callback) => setImmediate(callback, null, [{ address: addresses[host], family: 4 }]));
+      const holdfast = new Holdfast([url, url.replace("locks", "other")], { token, patience: 0 });
+      const grant = await holdfast.lock("x", { exp: 60_000 });
+      mock.mockImplementation(lookup);
+      at[one].stop();
+      assert.deepEqual([await holdfast.unlock(grant), (await holdfast.list()).locks], [["x"], []]);
+    });
+  }
+
+  test("a slow lookup still finds a new address, and a deleted name loses its address", async (t) => {
+    const { url, at, token } = await serveAt(t, [one, two]);
+    let address = one;
+    const { mock } = t.mock.method(dns, "lookup", (_, __, callback) => setTimeout(callback, 300, null, [{ address, family: 4 }]));
+    const holdfast = new Holdfast(url, { token, patience: 0 });
+    await holdfast.check("x");
+    address = two;
+    at[one].stop();
+    await until(() => holdfast.check("x").then(() => true, () => false));
+    mock.mockImplementation(failWith("ENOTFOUND"));
+    await until(() => {
+      holdfast.close();
+      return holdfast.check("x").then(() => false, ({ message }) => message.includes("ENOTFOUND"));
+    });
+  });
+
   test("a wrapper of the global fetch sees every call, and the client still leaves a silent address", async (t) => {
     const { url, at, token } = await serveAt(t, [one, two]);
     resolve(t, [one, two]);

@@ -205,7 +205,7 @@ suite("the stream", { timeout: 240_000 }, () => {
     await direct.unlock(first);
     const hold = await waiting;
     const took = performance.now() - began;
-    assert.ok(took < 20_000, `after ${took} ms`); // 8 s on an idle machine
+    assert.ok(took < 20_000, `after ${took} ms`); // 3 s on an idle machine
     await hold.unlock();
   });
 
