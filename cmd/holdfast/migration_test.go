@@ -293,7 +293,7 @@ func TestRedisClientsKeepRunningWhileTokensAndTLSAreEnabled(t *testing.T) {
 	lines, tlsAddress := exampleFiles(t, "docs/tls-and-authentication.md"), freeport.Address(t)
 	h := c.startHAProxy(t, strings.NewReplacer(":6381", tlsAddress, "/etc/haproxy/", c.dir+"/").Replace(strings.NewReplacer(
 		"frontend redis_locks\n", "frontend redis_locks\n"+lines["haproxy-bind.cfg"],
-		".endif", lines["haproxy-servers.cfg"]+".endif",
+		"server one 10.0.0.1:6380", lines["haproxy-servers.cfg"]+"server one 10.0.0.1:6380",
 	).Replace(deployFile(t, "haproxy.cfg"))))
 
 	f := startFleet(t, c, "holdfast", python, python)
