@@ -73,7 +73,7 @@ async function session(locks, name, number) {
   write({ ...op("unlock", { call: last + 1, tokens: hold.tokens }), ...(done && held), return: now() });
 }
 
-const locks = new Holdfast(work.Servers);
+const locks = new Holdfast(work.Servers, { token: work.Token || undefined });
 await Promise.all(
   Array.from({ length: owners }, async (_, owner) => {
     for (let number = 1; !stopping; number++) {

@@ -11,6 +11,7 @@ import json
 import os
 import random
 import signal
+import ssl
 import threading
 import time
 
@@ -208,9 +209,11 @@ def refuse_streams(client):
 
 def main():
     interrupts = Interrupts()
-    stream = Client(WORK["Servers"])
+    tls = ssl.create_default_context(cafile=WORK["CA"]) if WORK["CA"] else None
+    access = {"token": WORK["Token"] or None, "tls": tls}
+    stream = Client(WORK["Servers"], **access)
     # Clients with the same settings share their connections.
-    plain = Client(WORK["Servers"], patience=29)
+    plain = Client(WORK["Servers"], patience=29, **access)
     refuse_streams(plain)
     tasks = threading.Thread(target=asyncio.run, args=[run_tasks(stream)])
     tasks.start()

@@ -1,0 +1,141 @@
+package faults
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"strings"
+
+	"holdfast"
+	"holdfast/client"
+)
+
+// agentArgument is the first argument that makes the test binary run as an [agent]. The agent uses
+// the Go client, or the holdfast binary if its path follows.
+const agentArgument = "agent"
+
+// agentClient executes the commands of an agent.
+type agentClient interface {
+	hold(key string, release <-chan struct{}) error
+	watch(key string) error
+}
+
+// runAgent returns immediately unless this process was started as an agent.
+func runAgent() {
+	if len(os.Args) < 2 || os.Args[1] != agentArgument {
+		return
+	}
+	locks, err := newAgentClient(os.Args[2:])
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("started agent")
+	releases := map[string]chan struct{}{}
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		command, key, _ := strings.Cut(lines.Text(), " ")
+		switch command {
+		case "hold":
+			release := make(chan struct{})
+			releases[key] = release
+			go func() {
+				if err := locks.hold(key, release); err != nil {
+					fmt.Println("failed", key, err)
+					return
+				}
+				fmt.Println("released", key)
+			}()
+		case "release":
+			close(releases[key])
+		case "watch":
+			go func() { fmt.Println("failed", key, locks.watch(key)) }()
+		}
+	}
+	os.Exit(0)
+}
+
+func newAgentClient(args []string) (agentClient, error) {
+	if len(args) > 0 {
+		return cliAgent{program: args[0]}, nil
+	}
+	locks, err := client.FromEnv()
+	return goAgent{locks}, err
+}
+
+func reportEvent(key string, kind holdfast.EventType, uid string) {
+	switch kind {
+	case holdfast.EventGranted:
+		fmt.Println("owner", key, uid)
+	case holdfast.EventGap:
+		fmt.Println("gap", key)
+	}
+}
+
+type goAgent struct{ locks *client.Client }
+
+func (a goAgent) hold(key string, release <-chan struct{}) error {
+	held, err := a.locks.Hold(context.Background(), holdfast.Keys(key))
+	if err != nil {
+		return err
+	}
+	fmt.Println("granted", key)
+	<-release
+	return errors.Join(held.Err(), held.Unlock(context.Background()))
+}
+
+func (a goAgent) watch(key string) error {
+	events, err := a.locks.Watch(context.Background(), holdfast.WatchRequest{Prefix: key})
+	if err != nil {
+		return err
+	}
+	for event, err := range events {
+		if err != nil {
+			return err
+		}
+		reportEvent(key, event.Type, event.UID)
+	}
+	return errors.New("the event stream has ended")
+}
+
+type cliAgent struct{ program string }
+
+func (a cliAgent) hold(key string, release <-chan struct{}) error {
+	command := exec.Command(a.program, "run", "--quiet", "-k", key, "--", "sh", "-c", `echo granted "$0"; exec cat`, key)
+	command.Stdout, command.Stderr = os.Stdout, os.Stderr
+	stdin, err := command.StdinPipe()
+	if err != nil {
+		return err
+	}
+	go func() {
+		<-release
+		stdin.Close()
+	}()
+	return command.Run()
+}
+
+func (a cliAgent) watch(key string) error {
+	command := exec.Command(a.program, "watch", "--json", "--prefix", key)
+	command.Stderr = os.Stderr
+	stdout, err := command.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := command.Start(); err != nil {
+		return err
+	}
+	for lines := bufio.NewScanner(stdout); lines.Scan(); {
+		var event struct {
+			Type holdfast.EventType
+			UID  string
+		}
+		if err := json.Unmarshal(lines.Bytes(), &event); err != nil {
+			return err
+		}
+		reportEvent(key, event.Type, event.UID)
+	}
+	return command.Wait()
+}
