@@ -25,6 +25,11 @@ import threading
 import time
 from collections.abc import Callable
 
+# A function that checks on the work of a background thread. It returns 0 when
+# the caller can continue, and otherwise the number of seconds until the next
+# call. Unlike a mutex, polling is safe with signals and works in coroutines.
+Poll = Callable[[], float]
+
 # The longest time, in seconds, to wait for new threads at exit.
 _START_TIMEOUT = 5.0
 
@@ -42,6 +47,11 @@ if sys.platform == "linux":
         import ctypes  # some builds of Python do not include it
 
         ctypes.CDLL("libgcc_s.so.1")
+
+
+def poll_interval(age: float) -> float:
+    """Returns the delay of a `Poll` for work that is `age` seconds old."""
+    return min(max(age / 4, 0.0002), 0.05)
 
 
 def start_thread(function: Callable[..., object], *arguments: object) -> None:

@@ -1,0 +1,172 @@
+"""A server that stops responding without closing its connections."""
+
+import asyncio
+import contextlib
+import errno
+import socket
+import unittest
+from unittest import mock
+
+from holdfast_lock import AsyncClient, Client, Unavailable, _health
+from holdfast_lock._registry import service_of
+
+from .harness import Proxy, Server, TestCase, answer_in, eventually_async
+from .test_proxies import HTTPProxy
+
+
+def was_reset(proxy):
+    """Returns whether a connection to the proxy has received a reset."""
+    for sock in proxy.connections:
+        with contextlib.suppress(OSError):  # the proxy has closed it
+            error = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+            if error == errno.ECONNRESET:
+                return True
+    return False
+
+
+class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
+    client = Client
+
+    def call(self, method, *args, **kwargs):
+        return asyncio.create_task(asyncio.to_thread(method, *args, **kwargs))
+
+    def next_event(self, events):
+        return self.call(next, events)
+
+    def setUp(self):
+        self.key = self.id().rpartition(".")[2]
+        # The ordinary timeouts must not be what ends a wait.
+        self.patch("_sockets.HEARTBEAT", 60)
+        self.patch("_loops.HEARTBEAT", 60)
+        self.patch("_flows.ask.__defaults__", (60,))
+        self.patch("_health.QUIET", 0.2)
+        for name in "STREAM", "HTTP_WAIT", "EVENTS":
+            self.patch(f"_health.{name}", _health.Schedule(0.2, 1))
+
+    def patch(self, name, value):
+        self.enterContext(mock.patch(f"holdfast_lock.{name}", value))
+
+    def proxy(self, kind=Proxy):
+        proxy = kind(self.server.port)
+        self.addCleanup(proxy.close)
+        return proxy
+
+    def current(self, locks):
+        return f"http://{service_of(locks._settings).server}"
+
+    @contextlib.asynccontextmanager
+    async def waiting(self, locks):
+        """Has a request wait during the block, and be granted afterwards."""
+        busy = self.locks.lock(self.key, exp=600)
+        waiter = self.call(locks.lock, self.key, wait=60)
+        try:
+            await self.await_waiters(self.key, 1)
+            yield
+        finally:
+            self.locks.unlock(busy)
+        self.locks.unlock(await asyncio.wait_for(waiter, 30))
+
+    async def test_new_client_sends_no_call_to_a_dead_first_server(self):
+        self.patch("_health._CONNECTED_HEAD_START", 0.1)
+        dead = self.proxy(HTTPProxy)
+        dead.freeze()
+        locks = self.client([dead.url, self.server.url])
+        await self.call(locks.check, self.key)
+        dead.running.set()
+        await asyncio.to_thread(dead.threads[1].join)
+        self.assertEqual(dead.upgrades, 0)
+
+    async def test_new_client_prefers_a_slow_first_server(self):
+        self.patch("_health._CONNECTED_HEAD_START", 60)
+        slow, other = self.proxy(), self.proxy()
+        slow.freeze()
+        asyncio.get_running_loop().call_later(0.7, slow.running.set)
+        await self.call(self.client([slow.url, other.url]).check, self.key)
+        self.assertEqual(other.accepted, 0)
+
+    async def test_waiter_moves_to_a_server_that_responds(self):
+        for kind in Proxy, HTTPProxy:
+            first, second = self.proxy(kind), self.proxy(kind)
+            locks = self.client([first.url, second.url, self.server.url])
+            async with self.waiting(locks):
+                first.freeze()
+                second.freeze()
+                await eventually_async(lambda: was_reset(first))
+                self.assertEqual(self.current(locks), self.server.url)
+
+    async def test_call_without_a_wait_moves_too(self):
+        first = self.proxy()
+        locks = self.client([first.url, self.server.url])
+        await self.call(locks.check, self.key)
+        first.freeze()
+        await asyncio.wait_for(self.call(locks.lock, self.key), 30)
+
+    async def test_waiter_stays_with_a_server_that_responds_to_pings(self):
+        self.patch("_health.STREAM", _health.Schedule(0.2, 60))
+        first, second = self.proxy(), self.proxy()
+        async with self.waiting(self.client([first.url, second.url])):
+            first.forget()
+            accepted = first.accepted
+            await eventually_async(lambda: first.accepted > accepted + 2)
+            first.forgotten[0].set()
+        self.assertEqual(second.accepted, 0)
+
+    async def test_waiter_stays_if_no_server_of_its_service_responds(self):
+        stranger = Server()
+        self.addCleanup(stranger.remove)
+        first, second = self.proxy(), self.proxy()
+        locks = self.client([first.url, second.url, stranger.url])
+        async with self.waiting(locks):
+            first.freeze()
+            second.freeze()
+            await eventually_async(lambda: second.accepted)
+            await asyncio.sleep(0.5)
+            first.running.set()
+        self.assertEqual(self.current(locks), first.url)
+
+    async def test_only_server_gets_no_pings(self):
+        only = self.proxy()
+        async with self.waiting(self.client(only.url)):
+            only.freeze()
+            await asyncio.sleep(0.7)
+            self.assertEqual(only.accepted, 1)
+            only.running.set()
+
+    async def test_request_that_times_out_is_reset(self):
+        self.patch("_flows.ask.__defaults__", (0.5,))
+        # The keeper's attempt to release the key would be reset too.
+        self.patch("_keeper.Keeper._ask", mock.Mock())
+        answer_in(self, 2)
+        for kind in Proxy, HTTPProxy:
+            only = self.proxy(kind)
+            locks = self.client(only.url, patience=0)
+            await self.call(locks.check, self.key)
+            self.assertFalse(was_reset(only))
+            only.freeze()
+            with self.assertRaises(Unavailable):
+                await self.call(locks.lock, self.key)
+            await eventually_async(lambda: was_reset(only))
+
+    async def test_watcher_moves_only_when_its_server_is_dead(self):
+        first = self.proxy()
+        locks = self.client([first.url, self.server.url])
+        events = locks.events(self.key)
+        event = self.next_event(events)
+        await eventually_async(lambda: first.accepted > 4)  # several pings
+        self.locks.lock(f"{self.key}/before", exp=600)
+        self.assertEqual((await event).key, f"{self.key}/before")
+        self.assertEqual(self.current(locks), first.url)
+        first.freeze()
+        self.locks.lock(f"{self.key}/after", exp=600)
+        event = await asyncio.wait_for(self.next_event(events), 30)
+        self.assertEqual(event.key, f"{self.key}/after")
+
+
+class CoroutinesTest(ThreadsTest):
+    client = AsyncClient
+
+    def call(self, method, *args, **kwargs):
+        return asyncio.ensure_future(method(*args, **kwargs))
+
+    def next_event(self, events):
+        return self.call(anext, events)
