@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/locks/engine"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
+	"holdfast/internal/platform/hangup"
 	"holdfast/internal/stores/raftstore/peers"
 	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/raftsim"
@@ -290,7 +291,7 @@ func TestAbandonedRequestDoesNotArrive(t *testing.T) {
 		if _, err := ours.Write([]byte("a request")); err != nil {
 			t.Error(err)
 		}
-		resetOnClose(ours)
+		hangup.ResetOnClose(ours)
 		ours.Close()
 		if n, err := theirs.Read(make([]byte, 20)); n > 0 || !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("%d bytes arrived, and the error is %v", n, err)
