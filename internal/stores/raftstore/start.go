@@ -85,7 +85,7 @@ func (s *Store) startNode(ctx context.Context, found *disk.Identity) error {
 	// that effect.
 	s.peers = peers.New(peers.Options{
 		Address: node.PeerAddr, Listen: cmp.Or(node.PeerListen, node.PeerAddr), Logger: s.options.Logger,
-		Network: cmp.Or[peers.Network](node.network, peers.TCP{TLS: node.TLS}),
+		Network: cmp.Or[peers.Network](node.network, &peers.TCP{TLS: node.TLS}),
 	})
 	if err := s.peers.Listen(); err != nil {
 		return err

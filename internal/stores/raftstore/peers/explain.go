@@ -22,6 +22,9 @@ func Explain(node string, err error) string {
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
 		return fmt.Sprintf("the certificate of node %s is for another name (%s)", node, text)
 	}
+	if _, ok := errors.AsType[*net.DNSError](err); ok {
+		return fmt.Sprintf("the host name of node %s cannot be resolved (%s)", node, text)
+	}
 	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() || errors.Is(err, os.ErrDeadlineExceeded) {
 		return fmt.Sprintf("node %s is not responding; a firewall may be dropping new connections (%s)", node, text)
 	}

@@ -57,7 +57,7 @@ func TestExplainNamesCause(t *testing.T) {
 				conn.Close()
 			}
 		}()
-		p := New(Options{Network: TCP{TLS: func() *tls.Config { return test.client }}})
+		p := New(Options{Network: &TCP{TLS: func() *tls.Config { return test.client }}})
 		_, err = p.Dial(t.Context(), ForRPC, Address("n1", l.Addr().String()))
 		if l.Close(); err == nil {
 			t.Errorf("%s: connected", test.name)
@@ -70,7 +70,7 @@ func TestExplainNamesCause(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
-	_, err = New(Options{Network: TCP{}}).Dial(t.Context(), ForRPC, Address("n1", l.Addr().String()))
+	_, err = New(Options{Network: &TCP{}}).Dial(t.Context(), ForRPC, Address("n1", l.Addr().String()))
 	if got := Explain("n1", err); !strings.Contains(got, "refuses connections") {
 		t.Errorf("closed port: %s", got)
 	}
