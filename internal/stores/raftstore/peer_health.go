@@ -73,6 +73,19 @@ func (p *peerHealth) unreachable() (away []UnreachableNode, voters int) {
 	return away, p.voters
 }
 
+// silence returns the time since the voter with the given ID last responded to a ping. It returns
+// zero if this node does not ping such a voter.
+func (p *peerHealth) silence(id raft.ServerID) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, v := range p.others {
+		if v.id == string(id) {
+			return time.Since(v.lastResponse)
+		}
+	}
+	return 0
+}
+
 func formatNodes(away []UnreachableNode) string {
 	return strings.Join(lists.Map(away, UnreachableNode.String), ", ")
 }

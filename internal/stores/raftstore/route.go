@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // leaderRoute holds the clients through which this node forwards requests.
@@ -14,6 +16,9 @@ type leaderRoute struct {
 	// changed is closed when the leader may have changed. It is then replaced by a new channel.
 	changed chan struct{}
 	closed  bool // forwarding has been shut down
+	// blocked is a leader to which this node cannot connect, or ""; see watchLeaderPath.
+	blocked       raft.ServerAddress
+	blockedReason string
 }
 
 // close stops all forwarding, and closes the connections to the leader with a TCP reset. A reset
@@ -66,7 +71,7 @@ func (s *Store) currentLeader() (leader, <-chan struct{}) {
 		return s.asLeader(), changed
 	}
 	node, id := s.raft.LeaderWithID()
-	if node == "" || s.peers == nil || string(id) == s.members.identity.ID || s.route.closed {
+	if node == "" || node == s.route.blocked || s.peers == nil || string(id) == s.members.identity.ID || s.route.closed {
 		return nil, changed
 	}
 	if s.route.current == nil || s.route.current.node != node {
