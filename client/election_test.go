@@ -271,7 +271,7 @@ type readBody struct {
 
 func (r reading) RoundTrip(request *http.Request) (*http.Response, error) {
 	response, err := r.RoundTripper.RoundTrip(request)
-	if err == nil {
+	if err == nil && request.URL.Path != "/ping" {
 		response.Body = readBody{response.Body, r.before}
 	}
 	return response, err

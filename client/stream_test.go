@@ -26,7 +26,7 @@ import (
 // counted counts the requests of a transport. Opening a stream is one.
 type counted struct {
 	http.RoundTripper
-	streams, others atomic.Int64
+	streams, others atomic.Int64 // pings are not counted
 	locks           atomic.Int64 // those of the others that post a lock
 	background      sync.WaitGroup
 }
@@ -37,7 +37,7 @@ func (c *counted) RunInBackground(tasks func()) { c.background.Go(tasks) }
 func (c *counted) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Path == "/stream" {
 		c.streams.Add(1)
-	} else {
+	} else if r.URL.Path != "/ping" {
 		c.others.Add(1)
 		if r.URL.Path == "/lock" {
 			c.locks.Add(1)

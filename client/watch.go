@@ -18,7 +18,7 @@ import (
 )
 
 // maxWatchSilence is how long an event stream may deliver nothing, not even a heartbeat, before its
-// server is considered unreachable.
+// server is considered unreachable. A client with several servers detects a dead one sooner.
 const maxWatchSilence = 3 * wire.HeartbeatInterval
 
 // Watch returns events as they happen. If the connection is lost, it reconnects to the next server
@@ -88,7 +88,7 @@ func (w *watch) close() { w.cancel() }
 // if its events are never read.
 func (w *watch) open(ctx context.Context) error {
 	call := &rpc.Call{
-		Method: http.MethodGet, Path: "events", ContentType: "text/event-stream",
+		Method: http.MethodGet, Path: "events", ContentType: "text/event-stream", Resumable: true,
 		Query: queryOf(map[string]any{"prefix": w.req.Prefix, "uid": w.req.UID}),
 	}
 	if w.req.After != 0 {

@@ -29,6 +29,8 @@ func (p *deafProxy) RoundTrip(r *http.Request) (*http.Response, error) {
 	p.mu.Lock()
 	silent, answer := p.silent, line{status: 200, body: `{"withdrawn":true}`}
 	switch r.URL.Path {
+	case "/ping":
+		silent = silent && len(p.sent) > 0 // the outage begins with the lock request
 	case "/lock":
 		p.sent = append(p.sent, r.Header.Get("Holdfast-Request"))
 		silent = true

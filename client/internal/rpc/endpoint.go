@@ -34,11 +34,16 @@ type endpoint struct {
 	pinging  chan struct{} // semaphore that guards the next two fields
 	pingedAt clock.Instant // when the last shared ping finished
 	pinged   pingResult
+
+	waiterCheck  *downCheck // shared by the waiting HTTP requests
+	watcherCheck *downCheck // shared by the event streams
 }
 
 func newEndpoint(c *Caller, server *url.URL, transport http.RoundTripper) *endpoint {
 	e := &endpoint{caller: c, url: server, host: server.Host, transport: transport, pinging: make(chan struct{}, 1)}
 	e.stream = &lazyStream{endpoint: e}
+	e.waiterCheck = newDownCheck(e, waiterCheckEvery, waiterPatience)
+	e.watcherCheck = newDownCheck(e, watcherCheckEvery, watcherPatience)
 	return e
 }
 
@@ -134,7 +139,7 @@ func (e *endpoint) sharedPing(ctx context.Context) pingResult {
 const pingEvery = 4 * time.Second
 
 // awaitStall pings the server immediately, and then periodically until ctx is done. If a ping times
-// out, it closes the stalled channel and returns, because a request waiting on that server would
+// out, it sends a value on stalled and returns, because a request waiting on that server would
 // never get a response.
 func (e *endpoint) awaitStall(ctx context.Context, stalled chan<- struct{}) {
 	for !e.sharedPing(ctx).silent {
@@ -142,7 +147,7 @@ func (e *endpoint) awaitStall(ctx context.Context, stalled chan<- struct{}) {
 			return
 		}
 	}
-	close(stalled)
+	stalled <- struct{}{}
 }
 
 // canServe pings the server. It fails if there is no response, or if the response is an error that

@@ -80,7 +80,7 @@ func proxyOf(transport http.RoundTripper, server *url.URL) *url.URL {
 // connectTo returns a function that creates an endpoint for one of server's addresses. The endpoint
 // still uses server's host name for the Host header and for certificate verification.
 func (c *Caller) connectTo(server *url.URL, secure *tls.Config) func(address string) *endpoint {
-	transport := newTransport()
+	transport := c.newTransport()
 	transport.Proxy = nil
 	if secure == nil {
 		secure = &tls.Config{}

@@ -307,3 +307,24 @@ func TestOnlyNamesAreLookedUp(t *testing.T) {
 		}
 	}
 }
+
+// While the first name server is dead, every lookup takes just over 5 s.
+func TestSlowLookupDelaysOnlyTheFirstConnection(t *testing.T) {
+	withAddresses(t, "10.0.0.1", func(t *testing.T, c *cluster) {
+		c.serve("10.0.0.1", nil)
+		caller := New([]*url.URL{{Scheme: "http", Host: "locks.test", Path: "/"}}, Options{Plain: true, Timeout: -1})
+		caller.names.Connect = c.dial
+		caller.names.Resolve = func(context.Context, string) ([]string, error) {
+			time.Sleep(10100 * time.Millisecond) // one search domain is tried first
+			return c.addresses, nil
+		}
+		for _, limit := range []time.Duration{11 * time.Second, time.Second} {
+			began := time.Now()
+			if _, err := c.check(caller); err != nil || time.Since(began) > limit {
+				t.Errorf("%v after %v; want a response within %v", err, time.Since(began), limit)
+			}
+			caller.CloseIdleConnections()
+			time.Sleep(time.Minute)
+		}
+	})
+}

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -45,8 +44,7 @@ func (e *endpoint) resendInterval() time.Duration {
 // timeout, so that later requests are resent before they reach that timeout.
 func (c *Caller) hitProxyTimeout(ctx context.Context, e *endpoint, failed *failure, waited, timeout time.Duration) bool {
 	rejected := failed.Cause == nil // the server itself responded, for example after losing its leader
-	silent := errors.Is(failed.Cause, context.DeadlineExceeded) || errors.Is(failed.Cause, errSilent)
-	if rejected || !failed.OutcomeUnknown || silent || failed.atFileLimit() || timeout < 0 {
+	if rejected || !failed.OutcomeUnknown || failed.timedOut() || failed.atFileLimit() || timeout < 0 {
 		return false
 	}
 	if waited < minProxyTimeout || !e.sharedPing(ctx).alive {
@@ -60,6 +58,7 @@ func (c *Caller) hitProxyTimeout(ctx context.Context, e *endpoint, failed *failu
 type waitingRequest struct {
 	began  time.Time
 	drop   context.CancelCauseFunc // closes its connection
+	conn   requestConn
 	body   []byte
 	failed *failure
 }
@@ -91,7 +90,7 @@ func (w *waitingCall) send(ctx context.Context, minWait time.Duration) bool {
 	r := &waitingRequest{began: time.Now(), drop: drop}
 	w.open = append(w.open, r)
 	go func() {
-		r.body, r.failed = w.caller.exchange(attempt, drop, w.endpoint, &w.Call, body, responseTimeout+wait)
+		r.body, r.failed = w.caller.exchange(attempt, drop, w.endpoint, &w.Call, body, responseTimeout+wait, &r.conn)
 		select {
 		case w.ended <- r:
 		case <-w.returned:
@@ -136,10 +135,18 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 		failed.OutcomeUnknown = false // the call was not sent
 		return nil, failed
 	}
-	silent := make(chan struct{}) // closed when the server stalls
+	silent := make(chan struct{}, 2) // receives a value when the server stalls or is down
 	// Most calls end before the first ping is due, so a timer starts the goroutine only then.
 	firstPing := time.AfterFunc(pingEvery, func() { e.awaitStall(all, silent) })
 	defer firstPing.Stop()
+	if c.ServerCount() > 1 {
+		firstCheck := time.AfterFunc(waiterCheckEvery, func() {
+			if e.waiterCheck.await(all, func() bool { return all.Err() == nil }) {
+				silent <- struct{}{}
+			}
+		})
+		defer firstCheck.Stop()
+	}
 	interval := e.resendInterval()
 	overlap := interval / overlapDivisor
 	w.send(all, -1)
@@ -170,6 +177,9 @@ func (c *Caller) requestWaiting(ctx context.Context, e *endpoint, call *Call) ([
 				return nil, r.failed
 			}
 		case <-silent:
+			for _, r := range w.open {
+				r.conn.resetOnClose()
+			}
 			return nil, noResponse(e.url, errSilent)
 		case <-timer.C:
 			if len(w.open) > 1 { // the new request was not rejected during the overlap, so it is queued
