@@ -80,8 +80,10 @@ type oldestWaiter struct {
 func (c *Status) Run() error {
 	c.Patience = 0 // do not retry, because "not ready" is a result to report
 	return c.Flags.Call(func(ctx context.Context, locks *client.Client) error {
+		probed := make(chan []serverStatus, 1)
+		go func() { probed <- probeServers(ctx, c.Flags) }()
 		s, notReady := readStatus(ctx, locks)
-		s.Servers = probeServers(ctx, c.Flags)
+		s.Servers = <-probed
 		warnIfSeparate(s.Servers)
 		if refusal := holdfast.ErrorCode(notReady); notReady != nil && refusal != holdfast.CodeUnavailable {
 			return notReady

@@ -2,9 +2,12 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http/httptrace"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/connect"
@@ -19,8 +22,9 @@ type serverStatus struct {
 	Problem string `json:"problem,omitempty"` // why it is not ready
 }
 
-// probeTimeout is how long to wait for each server's response.
-const probeTimeout = 5 * time.Second
+// connectTimeout is how long a server may take to accept a connection, which allows for one lost
+// packet. The client's own, longer timeouts apply to the DNS lookup and to the response.
+const connectTimeout = 2 * time.Second
 
 // probeServers queries each server in flags once, concurrently. It returns nil if only one server
 // is configured.
@@ -29,19 +33,18 @@ func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 	if len(servers) == 1 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
 	states := make([]serverStatus, len(servers))
 	var probes sync.WaitGroup
 	for i, server := range servers {
+		one := flags
+		one.Server, one.Patience = []string{server}, 0
+		states[i].Server = server
+		probes.Go(func() { states[i].Service = one.ServiceName(ctx, server) })
 		probes.Go(func() {
-			one := flags
-			one.Server, one.Patience = []string{server}, 0
-			states[i] = serverStatus{Server: server, Service: one.ServiceName(ctx, server)}
 			locks, err := one.Client()
 			if err == nil {
 				defer locks.Close()
-				err = locks.Ready(ctx)
+				err = withConnectTimeout(ctx, locks.Ready)
 			}
 			states[i].Ready = err == nil
 			if err != nil {
@@ -51,6 +54,33 @@ func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 	}
 	probes.Wait()
 	return states
+}
+
+var errNoConnection = errors.New("it does not answer: the connection timed out")
+
+// withConnectTimeout runs call, and cancels it if it tries to connect for connectTimeout without
+// success.
+func withConnectTimeout(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var connected atomic.Bool
+	giveUp := func() {
+		if !connected.Load() {
+			cancel(errNoConnection)
+		}
+	}
+	err := call(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		ConnectStart: func(_, _ string) { time.AfterFunc(connectTimeout, giveUp) },
+		ConnectDone: func(_, _ string, err error) {
+			if err == nil {
+				connected.Store(true)
+			}
+		},
+	}))
+	if errors.Is(err, errNoConnection) {
+		return errNoConnection
+	}
+	return err
 }
 
 // findSeparate returns two servers that report different service names, or empty strings if there
