@@ -108,6 +108,29 @@ class OnceTest(OnceCase):
         ((outcome, failure, _),) = self.outcomes()
         self.assertEqual((outcome, failure), ("failed", "KeyError"))
 
+    def test_failure_is_recorded_after_a_short_outage(self):
+        proxy = Proxy(self.server.port)
+        self.addCleanup(proxy.close)
+        locks = Client(proxy.url)
+
+        def fail():
+            proxy.refuses = True
+            proxy.cut()
+            threading.Timer(1.2, setattr, (proxy, "refuses", False)).start()
+            raise KeyError
+
+        async def run():
+            async with self.once(locks):
+                fail()
+
+        with self.assertRaises(KeyError), self.once(locks):
+            fail()
+        with self.assertRaises(KeyError):
+            asyncio.run(run())
+        failed = "failed", "KeyError", "failed with error KeyError"
+        self.assertEqual(self.outcomes(), [failed, failed])
+        self.assertFalse(self.locks.check(self.key))
+
     def test_async_run_does_not_wait_for_a_connection_to_record(self):
         connect = _loops.Loop._connect
         channels, ended, hanging = [], [], []
