@@ -6,12 +6,17 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"holdfast"
 	"holdfast/client/internal/rpc"
 	"holdfast/internal/locks/jobs"
 	"holdfast/internal/platform/monotonic"
+	"holdfast/internal/platform/timing"
 )
+
+// outcomeRetry is the delay between rounds of attempts to record a job's outcome.
+const outcomeRetry = 200 * time.Millisecond
 
 // runJob calls the work function. If the function returns an error or panics, runJob records the
 // failure in the note of the job's lock. The note argument is the user's original note, which is
@@ -49,7 +54,8 @@ func errorType(err error) string {
 }
 
 // recordOutcome replaces the note of a job's hold, so that the history shows how the run ended. It
-// is best effort: it does not retry, waits for at most jobs.NoteTimeout, and reports no error.
+// is best effort: it reports no error, and uses at most four fifths of the time that the job's
+// unlock may take. The unlock gets the rest.
 func (c *Client) recordOutcome(ctx context.Context, held *Held, note string) {
 	if held.Err() != nil {
 		return // The lock is lost, or the servers are unreachable.
@@ -57,12 +63,16 @@ func (c *Client) recordOutcome(ctx context.Context, held *Held, note string) {
 	// If the deadline of ctx has already passed, the request below gets very little time. A timeout
 	// then does not mean that the servers are down, and must not be recorded as an outage.
 	pastDeadline := ctx.Err() == context.DeadlineExceeded
-	ctx, cancel := c.unlockContext(ctx, jobs.NoteTimeout)
-	defer cancel()
 	sent, tokens := monotonic.Now(), held.Tokens()
-	grant, _, err := c.lock(ctx, holdRequest{
-		LockRequest: holdfast.LockRequest{UID: held.UID(), Keys: holdfast.Keys(tokens[0].Key), Exp: jobs.NoteTTL, Note: truncateNote(note)},
-		patience:    -1,
+	limit := min(held.untilExpiry(), c.longestUnlock(), unlockGrace)
+	held.unlockBy.Store(new(time.Now().Add(limit)))
+	if deadline, ok := ctx.Deadline(); ok && ctx.Err() == nil {
+		limit = min(limit, time.Until(deadline)+deadlineGrace)
+	}
+	ctx, cancel := c.unlockContext(ctx, limit*4/5)
+	defer cancel()
+	grant, err := c.sendOutcome(ctx, holdfast.LockRequest{
+		UID: held.UID(), Keys: holdfast.Keys(tokens[0].Key), Exp: jobs.NoteTTL, Note: truncateNote(note),
 	})
 	switch {
 	case !rpc.Responded(ctx, err) && !pastDeadline:
@@ -73,5 +83,19 @@ func (c *Client) recordOutcome(ctx context.Context, held *Held, note string) {
 		// The job's lock had been force-released, so the request created a new hold instead of
 		// updating the note. Release that hold.
 		_, _, _ = c.unlock(ctx, holdfast.UnlockRequest{UID: held.UID(), Tokens: grant.Tokens}, true)
+	}
+}
+
+// sendOutcome sends the lock request that records an outcome, and retries it until ctx ends while
+// the servers are unavailable. It does not wait for servers that are only busy, because they would
+// accept the unlock immediately.
+func (c *Client) sendOutcome(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
+	for {
+		// The shortest patience makes one round over the servers. The usual backoff between rounds
+		// grows so fast that it could miss a server that returns after two seconds.
+		grant, _, err := c.lock(ctx, holdRequest{LockRequest: req, patience: min(c.patience, time.Nanosecond), final: true})
+		if holdfast.ErrorCode(err) != holdfast.CodeUnavailable || c.patience < 0 || !timing.Sleep(ctx, outcomeRetry) {
+			return grant, err
+		}
 	}
 }

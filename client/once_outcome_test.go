@@ -12,6 +12,8 @@ import (
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/locks/jobs"
+	"holdfast/internal/locks/storeapi"
 )
 
 // outcomes returns the outcome and the note of each run on the key x, oldest first.
@@ -103,4 +105,81 @@ func TestRecordingAFailureDoesNotShortenTheLock(t *testing.T) {
 			t.Errorf("after 59 s: locked is %t, %v; want the key locked for a minute", locked, err)
 		}
 	})
+}
+
+// unnoting is a store that rejects requests to record an outcome, unless rejection is nil.
+type unnoting struct {
+	storeapi.Store
+	rejection error
+}
+
+func (s unnoting) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
+	if req.Exp == jobs.NoteTTL && s.rejection != nil {
+		return holdfast.Grant{}, s.rejection
+	}
+	return s.Store.Lock(ctx, req)
+}
+
+func (s unnoting) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
+	return storeapi.Lazy(s.Lock, req), nil
+}
+
+func TestFailureAndUnlockShareTheirTime(t *testing.T) {
+	const limit = 5100 * time.Millisecond
+	for name, try := range map[string]struct {
+		down               time.Duration // how long all servers refuse connections
+		stalled            string        // a server that stops responding
+		latency            time.Duration
+		rejection          error // the response to the request that records the failure
+		recorded, unlocked bool
+		takes              time.Duration // at most
+	}{
+		"healthy":          {recorded: true, unlocked: true},
+		"short restart":    {down: 3500 * time.Millisecond, recorded: true, unlocked: true, takes: 4 * time.Second},
+		"long restart":     {down: time.Minute, takes: limit},
+		"stalled server":   {stalled: "two", recorded: true, unlocked: true, takes: limit},
+		"slow servers":     {latency: 1200 * time.Millisecond, recorded: true, unlocked: true, takes: limit},
+		"busy servers":     {rejection: &holdfast.Error{Code: holdfast.CodeLimit, Busy: true}, unlocked: true},
+		"note never works": {rejection: &holdfast.Error{Code: holdfast.CodeUnavailable}, unlocked: true, takes: limit},
+	} {
+		for _, plain := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/plain=%t", name, plain), func(t *testing.T) {
+				inVirtualTime(t, func(t *testing.T, w *world) {
+					for _, host := range []string{"two", "three"} {
+						w.network.serve(t, host, unnoting{w.store, try.rejection})
+					}
+					dialer := &trackingDialer{dialNext: w.network.dial}
+					transport := w.network.transport(t)
+					transport.DialContext = dialer.dial
+					w.client = connectWith(t, client.Options{Transport: transport, Plain: plain}, "two", "three")
+					j := job{world: w}
+					var failed time.Time
+					ran, err := j.once(func(context.Context) error {
+						w.network.standStill(try.stalled)
+						w.network.slow(try.latency)
+						if try.down > 0 {
+							dialer.refuse.Store(true)
+							dialer.closeAll()
+							time.AfterFunc(try.down, func() { dialer.refuse.Store(false) })
+						}
+						failed = time.Now()
+						return errCanceled
+					})
+					wantOnce(t, "failure", ran, true, err, errCanceled)
+					if took := time.Since(failed); took > try.takes {
+						t.Errorf("Once returned after %v, want at most %v", took, try.takes)
+					}
+					if runs := w.outcomes(); len(runs) != 1 || strings.HasPrefix(runs[0], "failed|") != try.recorded {
+						t.Errorf("got the runs %q, want one whose failure is recorded: %t", runs, try.recorded)
+					}
+					if unlocked := w.holder() == ""; unlocked != try.unlocked {
+						t.Errorf("unlocked is %t, want %t", unlocked, try.unlocked)
+					}
+					w.network.standStill("")
+					w.network.slow(0)
+					time.Sleep(time.Minute) // let background calls finish
+				})
+			})
+		}
+	}
 }

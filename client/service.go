@@ -76,7 +76,7 @@ func (c *Client) lock(ctx context.Context, req holdRequest) (holdfast.Grant, rpc
 	}); err != nil {
 		return holdfast.Grant{}, rpc.Outcome{}, err
 	}
-	call := &rpc.Call{Op: wire.OpLock, Lock: normal, Bind: req.bind, RequestID: req.requestID, Timeout: req.patience}
+	call := &rpc.Call{Op: wire.OpLock, Lock: normal, Bind: req.bind, RequestID: req.requestID, Timeout: req.patience, Final: req.final}
 	body, err := c.caller.Do(ctx, call)
 	if err != nil {
 		rejection, rejected := errors.AsType[*holdfast.Error](err)

@@ -34,6 +34,10 @@ func (h *Held) Unlock(ctx context.Context) error {
 	}
 	detachedCtx, cancel := h.client.unlockContext(ctx, min(h.untilExpiry(), h.client.longestUnlock()))
 	defer cancel()
+	if deadline := h.unlockBy.Load(); deadline != nil {
+		detachedCtx, cancel = context.WithTimeoutCause(detachedCtx, max(time.Until(*deadline), deadlineGrace), errNoResponse)
+		defer cancel()
+	}
 	return h.unlock(ctx, detachedCtx)
 }
 
