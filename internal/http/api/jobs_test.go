@@ -28,7 +28,7 @@ func TestJobs(t *testing.T) {
 	const failed = `{"key":"zip","outcome":"failed","failure":"status 3","uid":"web-2/8/once-b","machine":"web-2","version":#,` +
 		`"note":"<b>","from":"T","until":"T","duration":#}`
 	response.WantBody(`{"since":"T","now":"T","all_keys":true,"total":2,"failing":1,"jobs":[` +
-		`{"name":"zip","last":` + failed + `,"last_failure":` + failed + `},` +
+		`{"name":"zip","last":` + failed + `,"last_failure":` + failed + `,"failed_keys":1},` +
 		`{"name":"report","last":` + succeeded + `,"last_success":` + succeeded + `}]}`)
 
 	for key, want := range map[string]string{"report/1": "succeeded,", "zip": "failed,status 3", "deploy": ",", "report/1/done": ","} {
@@ -38,6 +38,7 @@ func TestJobs(t *testing.T) {
 		}
 	}
 	s.Do("GET", "/jobs?limit=1001", "").WantError(400, "invalid", "limit: ")
+	s.Do("GET", "/jobs?order=oldest", "").WantError(400, "invalid", "order: ")
 }
 
 func TestJobsShowOnlyWhatTheCallerMayList(t *testing.T) {

@@ -8,6 +8,9 @@
 //     thousand times a second.
 //   - A flood of keys that are used only once does not evict keys with other prefixes.
 //
+// The keys of jobs and all other keys can each claim half of the limit. In addition, a
+// [jobs.Ledger] keeps the latest outcomes of each job, regardless of the limit.
+//
 // The record of a hold is written only when the hold ends. Current holds, and their grant times,
 // come from the table.
 package history

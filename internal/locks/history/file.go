@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -10,6 +11,7 @@ import (
 	"slices"
 
 	"holdfast"
+	"holdfast/internal/locks/jobs"
 )
 
 // A history file has this layout:
@@ -26,6 +28,9 @@ import (
 //	group      prefix, dropped
 //	details    key, and the details of its records. It precedes that key's part, and occurs
 //	           only in some files written up to commit 6b439c89.
+//	run        key, and the record of one hold in the ledger of jobs
+//	gaps       the ledger's Gaps.Missed and Gaps.Evicted. Files written up to commit b654908a
+//	           have no ledger.
 //	head       applied, fileCoverage.partialUpTo, fileCoverage.time, since, waits.since, and
 //	           deadlocks.dropped, which files written up to commit ab2d4f92 lack
 //
@@ -39,6 +44,8 @@ const (
 	partGroup
 	partKey
 	partDetails
+	partRun
+	partGaps
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -86,12 +93,13 @@ func (m *Memory) Save(now int64) (finish func(w io.Writer, applied func() uint64
 				}
 			}
 		})
+		b = m.AppendLedger(b)
 		m.lock()
 		// A key may have been evicted while the keys were being written, and may be missing from
 		// the file. The file must then show that records were lost. An eviction records the loss in
 		// m.since or in the dropped field of the key's group, so read those values only now.
 		since := m.since
-		for _, g := range m.groups {
+		for g := range m.eachGroup {
 			b = appendPart(b, partGroup, func(b []byte) []byte { return binary.AppendUvarint(appendText(b, g.prefix), uint64(g.dropped)) })
 		}
 		m.mu.Unlock()
@@ -134,18 +142,20 @@ func appendPart(b []byte, kind byte, fields func([]byte) []byte) []byte {
 // Load returns [ErrDamaged] and m stays empty.
 func (m *Memory) Load(file []byte) error {
 	loaded := New(m.limit)
-	if err := loaded.read(file); err != nil {
+	var saved savedLedger
+	if err := loaded.read(file, &saved); err != nil {
 		return err
 	}
+	m.restoreLedger(saved, loaded)
 	m.lock()
 	defer m.mu.Unlock()
-	m.size, m.keys, m.all, m.free, m.groups, m.bySize = loaded.size, loaded.keys, loaded.all, loaded.free, loaded.groups, loaded.bySize
+	m.size, m.keys, m.all, m.free, m.locks, m.runs = loaded.size, loaded.keys, loaded.all, loaded.free, loaded.locks, loaded.runs
 	m.since, m.applied, m.file = loaded.since, loaded.applied, loaded.file
 	m.deadlocks, m.waits = loaded.deadlocks, loaded.waits
 	return nil
 }
 
-func (m *Memory) read(file []byte) error {
+func (m *Memory) read(file []byte, saved *savedLedger) error {
 	end := len(file) - crc32.Size
 	if end < len(magic) || string(file[:len(magic)]) != magic || crc32.Checksum(file[:end], castagnoli) != binary.LittleEndian.Uint32(file[end:]) {
 		return ErrDamaged
@@ -170,7 +180,8 @@ func (m *Memory) read(file []byte) error {
 			// Skip an invalid hour: servers up to commit 7561f031 could write negative sums.
 			continue
 		case partGroup:
-			g := m.groups[in.text()]
+			prefix := in.text()
+			g := cmp.Or(m.locks.groups[prefix], m.runs.groups[prefix])
 			if dropped := in.time(); g != nil {
 				g.dropped = max(g.dropped, dropped)
 			} else {
@@ -180,6 +191,8 @@ func (m *Memory) read(file []byte) error {
 			details = keyDetails{in.text(), in.rest}
 		case partKey:
 			m.readKey(&in, details)
+		case partRun, partGaps:
+			saved.readPart(part[0], &in)
 		}
 		if in.failed {
 			return ErrDamaged
@@ -222,7 +235,9 @@ func (m *Memory) readKey(in *reader, more keyDetails) {
 			records = detailed
 		}
 	}
-	l := m.log(key)
+	first, _, err := readRecord(records)
+	first.past.Key = key
+	l := m.log(key, err == nil && jobs.Concerns(&first.past.Hold))
 	before := len(l.records)
 	l.records, l.n, l.last, l.dropped = records, n, in.last, dropped
 	l.group.byRecords.move(l, &l.rank, bits.Len(uint(n)))

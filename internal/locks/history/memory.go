@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/jobs"
 	"holdfast/internal/locks/table"
 )
 
@@ -21,15 +22,15 @@ const DefaultLimit = 16 << 20
 //
 // All times are Unix milliseconds.
 type Memory struct {
-	mu     sync.Mutex
-	limit  int // in bytes
-	size   int // total size of all logs and groups, in bytes
-	keys   map[string]*keyLog
-	all    []*keyLog // the same logs as in m.keys, at stable indexes, with nil in unused slots
-	free   []int     // indexes of the unused slots in m.all
-	groups map[string]*group
-	bySize ranking[group]
-	unused []*keyLog // evicted logs, kept for reuse
+	mu    sync.Mutex
+	limit int // in bytes
+	size  int // total size of all logs and groups, in bytes
+	keys  map[string]*keyLog
+	all   []*keyLog // the same logs as in m.keys, at stable indexes, with nil in unused slots
+	free  []int     // indexes of the unused slots in m.all
+	// locks and runs are the pools of ordinary keys and of the keys of jobs.
+	locks, runs *pool
+	unused      []*keyLog // evicted logs, kept for reuse
 
 	// since is the time after which the history has no gaps, or zero if nothing has been recorded
 	// yet.
@@ -49,6 +50,8 @@ type Memory struct {
 	file      fileCoverage
 	deadlocks keyLog
 	waits     waits
+
+	ledger jobs.Ledger // has its own mutex, and does not count toward limit
 }
 
 // fileCoverage describes which commands the loaded history file already contains. After a restart,
@@ -66,6 +69,7 @@ type recentRecord struct {
 	size int   // length of the record in recentRecords
 	end  int64 // when the hold or wait ended
 	old  bool  // the record may be a duplicate of one that was loaded from the history file
+	job  bool  // the record belongs to a job; see [jobs.Concerns]
 }
 
 // maxRecent is the number of buffered records that triggers a flush. It bounds how long Add holds
@@ -82,15 +86,6 @@ type keyLog struct {
 	index   int    // position in Memory.all
 	group   *group
 	rank    rank // position in group.byRecords
-}
-
-// group tracks the keys that have the same [Prefix].
-type group struct {
-	prefix    string
-	size      int   // in bytes
-	dropped   int64 // end time of the newest record that was lost by evicting a key of this group
-	byRecords ranking[keyLog]
-	rank      rank // in Memory.bySize
 }
 
 // These constants control how the history measures and limits its size. Actual memory use can reach
@@ -110,7 +105,7 @@ const (
 // New returns an empty history. The argument is its approximate size limit in bytes. Zero selects
 // DefaultLimit, and a negative limit disables recording.
 func New(limit int) *Memory {
-	return &Memory{limit: cmp.Or(limit, DefaultLimit), created: time.Now().UnixMilli(), keys: make(map[string]*keyLog), groups: make(map[string]*group)}
+	return &Memory{limit: cmp.Or(limit, DefaultLimit), created: time.Now().UnixMilli(), keys: make(map[string]*keyLog), locks: newPool(), runs: newPool()}
 }
 
 // Prefix returns key up to and including its first slash or colon, or "" if it has neither.
@@ -133,6 +128,7 @@ func (m *Memory) ContinueAfter(index uint64, now int64) {
 	}
 	m.applied = index
 	m.since, m.waits.since = now, now
+	m.MissedRuns(m.completeSince())
 }
 
 // TimeOrStart supplies a substitute for an unknown time. If millis is zero, which means unknown, it
@@ -179,7 +175,11 @@ func (m *Memory) Add(applied uint64, now int64, out *table.Outcome) {
 		}
 		before := len(m.recentRecords)
 		m.recentRecords = appendPast(m.recentRecords, now, p)
-		m.recent = append(m.recent, recentRecord{p.Key, len(m.recentRecords) - before, now, m.applied <= m.file.partialUpTo})
+		isJob := jobs.Concerns(&p.Hold)
+		m.recent = append(m.recent, recentRecord{p.Key, len(m.recentRecords) - before, now, m.applied <= m.file.partialUpTo, isJob})
+		if isJob && p.End != "" {
+			m.ledger.Add(pastHold(p, now))
+		}
 		if p.End == "" {
 			m.waits.add(p.Key, now, now-max(p.Since, out.LeaderSince))
 		}
@@ -207,9 +207,12 @@ func (m *Memory) clockSteppedBack(now int64) {
 	for _, l := range m.keys {
 		l.dropped = min(l.dropped, now)
 	}
-	for _, g := range m.groups {
+	for g := range m.eachGroup {
 		g.dropped = min(g.dropped, now)
 	}
+	m.ledger.UpdateGaps(func(gaps *jobs.Gaps) {
+		gaps.Missed, gaps.Evicted = earlier(gaps.Missed, timeOf(now)), earlier(gaps.Evicted, timeOf(now))
+	})
 }
 
 // lock acquires mu and flushes the buffered records, so that the logs are up to date.
@@ -229,19 +232,23 @@ func (m *Memory) addRecent() {
 	m.recent, m.recentRecords = m.recent[:0], m.recentRecords[:0]
 }
 
-// log returns the log of key, creating it if necessary.
-func (m *Memory) log(key string) *keyLog {
+// log returns the log of key, creating it if necessary. isJob selects the pool of a new log.
+func (m *Memory) log(key string, isJob bool) *keyLog {
 	if l, ok := m.keys[key]; ok {
 		return l
 	}
-	g := m.group(Prefix(key))
+	own, other := m.locks, m.runs
+	if isJob {
+		own, other = other, own
+	}
+	g := m.group(own, Prefix(key))
 	var l *keyLog
 	if last := len(m.unused) - 1; last >= 0 {
 		l, m.unused = m.unused[last], m.unused[:last]
 	} else {
 		l = &keyLog{}
 	}
-	*l = keyLog{key: key, records: l.records[:0], group: g, dropped: g.dropped}
+	*l = keyLog{key: key, records: l.records[:0], group: g, dropped: max(g.dropped, other.dropped(g.prefix))}
 	m.keys[key] = l
 	if last := len(m.free) - 1; last >= 0 {
 		l.index, m.free = m.free[last], m.free[:last]
@@ -254,12 +261,12 @@ func (m *Memory) log(key string) *keyLog {
 	return l
 }
 
-func (m *Memory) group(prefix string) *group {
-	if g, ok := m.groups[prefix]; ok {
+func (m *Memory) group(p *pool, prefix string) *group {
+	if g, ok := p.groups[prefix]; ok {
 		return g
 	}
-	g := &group{prefix: strings.Clone(prefix)}
-	m.groups[g.prefix] = g
+	g := &group{pool: p, prefix: strings.Clone(prefix)}
+	p.groups[g.prefix] = g
 	m.resize(g, groupOverhead+len(prefix))
 	return g
 }
@@ -267,16 +274,17 @@ func (m *Memory) group(prefix string) *group {
 func (m *Memory) resize(g *group, delta int) {
 	before := bits.Len(uint(g.size))
 	g.size += delta
+	g.pool.size += delta
 	m.size += delta
 	if class := bits.Len(uint(g.size)); class != before {
-		m.bySize.move(g, &g.rank, class)
+		g.pool.bySize.move(g, &g.rank, class)
 	}
 }
 
 // add appends a record to its key's log, and evicts old records if the history exceeds its size
 // limit.
 func (m *Memory) add(r *recentRecord, record []byte) {
-	l := m.log(r.key)
+	l := m.log(r.key, r.job)
 	if r.old && bytes.Contains(l.records, record) {
 		return // the record was already loaded from the history file
 	}
@@ -295,7 +303,11 @@ func (m *Memory) add(r *recentRecord, record []byte) {
 
 func (m *Memory) evict() {
 	for m.size > m.limit && len(m.keys) > 0 {
-		m.halve(m.bySize.top().byRecords.top())
+		larger := m.locks
+		if m.runs.size > larger.size {
+			larger = m.runs
+		}
+		m.halve(larger.bySize.top().byRecords.top())
 	}
 }
 
@@ -332,7 +344,7 @@ func (m *Memory) dropLog(l *keyLog) {
 		m.since = max(m.since, g.dropped)
 		m.resize(g, -g.size)
 		g.rank.leave()
-		delete(m.groups, g.prefix)
+		delete(g.pool.groups, g.prefix)
 	}
 }
 
@@ -360,8 +372,5 @@ func (m *Memory) completeSinceForKey(key string) int64 {
 	if l, ok := m.keys[key]; ok {
 		return max(m.completeSince(), l.dropped)
 	}
-	if g, ok := m.groups[Prefix(key)]; ok {
-		return max(m.completeSince(), g.dropped)
-	}
-	return m.completeSince()
+	return max(m.completeSince(), m.locks.dropped(Prefix(key)), m.runs.dropped(Prefix(key)))
 }

@@ -46,7 +46,7 @@ func (m *Memory) completeSinceForPrefix(prefix string) (last int64) {
 	m.lock()
 	defer m.mu.Unlock()
 	last = m.completeSince()
-	for _, g := range m.groups {
+	for g := range m.eachGroup {
 		if strings.HasPrefix(g.prefix, prefix) || strings.HasPrefix(prefix, g.prefix) {
 			last = max(last, g.dropped)
 		}

@@ -1,5 +1,5 @@
-// Package jobs derives the outcomes of job runs from ordinary locks. A server stores nothing about
-// jobs; everything follows from three conventions that all clients share:
+// Package jobs derives the outcomes of job runs from ordinary locks. The lock table knows nothing
+// about jobs; everything follows from three conventions that all clients share:
 //
 //   - A run holds the job's key. The last segment of its generated uid starts with "once-", which
 //     distinguishes a running or lost run from an ordinary lock.

@@ -36,11 +36,17 @@ func unlocked(key, uid string, version, newest uint64, note string) holdfast.Pas
 	return ended(key, uid, version, newest, holdfast.EndUnlocked, note)
 }
 
-func everyKey(string) bool { return true }
+// under is the Scope of the keys with a prefix.
+type under string
+
+func (u under) Allows(key string) bool    { return strings.HasPrefix(key, string(u)) }
+func (u under) Covers(prefix string) bool { return u.Allows(prefix) }
+
+const everyKey = under("")
 
 func summarize(req holdfast.JobsRequest, holds ...holdfast.PastHold) holdfast.Jobs {
 	req.Limit = cmp.Or(req.Limit, holdfast.DefaultPage)
-	return Summarize(ScanOf(holds), req, everyKey, at(100))
+	return Summarize(Source{Scan: ScanOf(holds)}, req, everyKey, at(100))
 }
 
 func describe(summary holdfast.Jobs) string {

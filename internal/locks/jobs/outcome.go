@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"slices"
+	"strings"
 
 	"holdfast"
 )
@@ -35,6 +36,18 @@ func ownOutcome(h *holdfast.PastHold) (outcome holdfast.JobOutcome, failure stri
 		return holdfast.JobLost, ""
 	}
 	return holdfast.JobUnknown, ""
+}
+
+// classify sets h.Outcome and h.Failure with ownOutcome, and reports whether h is a run or a valid
+// done mark.
+func classify(h *holdfast.PastHold) bool {
+	h.Outcome, h.Failure = ownOutcome(h)
+	key, isMark := runKey(h.Key)
+	if !isMark {
+		return h.Outcome != ""
+	}
+	_, markOfMark := runKey(key)
+	return key != "" && !markOfMark && isValidMark(h)
 }
 
 // dependsOnMark reports whether the caller must look at KEY/done to learn the outcome of h. That is
@@ -114,4 +127,11 @@ func Annotate(page *holdfast.History, readMarks func(keys []string) ([]holdfast.
 // IsFailure reports whether a run with this outcome needs attention: it failed or was lost.
 func IsFailure(outcome holdfast.JobOutcome) bool {
 	return outcome == holdfast.JobFailed || outcome == holdfast.JobLost
+}
+
+// Concerns reports whether a hold looks like a run or a done mark. It is cheap enough to call for
+// every lock.
+func Concerns(h *holdfast.Hold) bool {
+	return strings.HasSuffix(h.Key, DoneSuffix) || IsRunUID(h.UID) || strings.HasPrefix(h.Note, skipped) ||
+		strings.HasPrefix(h.Note, failedWithStatus) || strings.HasPrefix(h.Note, failedWithError)
 }

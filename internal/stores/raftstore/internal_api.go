@@ -22,6 +22,7 @@ const (
 	getMultiPath = "/node/get"
 	revokePath   = "/node/revoke"
 	announcePath = "/node/announce" // served by followers as well as the leader
+	jobsPath     = "/node/jobs"     // served by followers as well as the leader
 )
 
 // maxInternalBody limits the body of an internal request, in bytes.
@@ -38,6 +39,7 @@ func (l LocalLeader) InternalHandlers() map[string]http.HandlerFunc {
 			return revokeResponse{revokeResultNames[left]}, err
 		}),
 		announcePath: l.serveAnnouncement,
+		jobsPath:     l.serveJobs,
 	}
 }
 

@@ -1,9 +1,12 @@
 package raftstore
 
 import (
+	"errors"
 	"maps"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"holdfast"
 	"holdfast/internal/locks/jobs"
@@ -81,5 +84,65 @@ func TestOneNodeCountsARunAndEveryNodeKnowsTheSuccess(t *testing.T) {
 	}
 	if want := (map[holdfast.JobOutcome]uint64{holdfast.JobSucceeded: 1, holdfast.JobFailed: 1}); !maps.Equal(total, want) {
 		t.Errorf("the nodes have counted %v in total, want %v", total, want)
+	}
+}
+
+func expectReport(o *Options) { o.ExpectedJobs = jobs.Expected{{Prefix: "report-", MaxAge: time.Hour}} }
+
+func expectedJob(t *testing.T, s *Store) holdfast.Job {
+	t.Helper()
+	summary, err := s.ExpectedJobs(t.Context())
+	if err != nil || len(summary.Jobs) != 1 {
+		t.Fatalf("got %+v, %v; want one job", summary, err)
+	}
+	return summary.Jobs[0]
+}
+
+func TestCrashKeepsTheOutcomeAndDueTimeOfAnExpectedJob(t *testing.T) {
+	start := func(dir string) *Store {
+		options := Options{Dir: dir}
+		expectReport(&options)
+		s, err := Open(t.Context(), options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { s.Close() })
+		return s
+	}
+	dir := t.TempDir()
+	first := start(dir)
+	runJob(t, first, "report-1", jobs.StatusNote(1, ""), false)
+	if err := first.snapshotNow(); err != nil {
+		t.Fatal(err)
+	}
+	runJob(t, first, "report-2", jobs.StatusNote(2, ""), false)
+	want, got := expectedJob(t, first), expectedJob(t, start(copyDir(t, dir)))
+	if got.Last != want.Last || !got.Due.Equal(want.Due) || got.FailedKeys != 2 || got.Uncertain || got.LateUnknown {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestNodeThatCatchesUpFromASnapshotLearnsTheOutcomes(t *testing.T) {
+	nodes := stableCluster(t, func(o *Options) { expectReport(o); o.SnapshotEvery = 4 }, "a", "b", "c")
+	leader, followers := leaderOf(t, nodes)
+	away := followers[0]
+	away.stop()
+	runJob(t, leader.Store, "report-1", "", false)
+	runJob(t, leader.Store, "report-2", jobs.StatusNote(1, ""), false)
+	runJob(t, leader.Store, "other", "", false)
+	if err := leader.snapshotNow(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		t.Fatal(err)
+	}
+	away.start()
+	eventually(t, func() bool {
+		job := expectedJob(t, away.Store)
+		return job.Last.Outcome == holdfast.JobFailed && job.LastSuccess != nil && !job.Uncertain
+	})
+
+	for _, n := range nodes {
+		n.stop()
+	}
+	if job := expectedJob(t, away.start().Store); job.Last.Outcome != holdfast.JobFailed || !job.Uncertain {
+		t.Errorf("without a leader: got %+v, want a failure that is marked as uncertain", job)
 	}
 }

@@ -74,3 +74,36 @@ func TestJobsOverTwoServers(t *testing.T) {
 		t.Errorf("the other server: got %+v, want no runs, and the last success from Redis", got)
 	}
 }
+
+func TestExpectedJobsCountSuccessesThroughOtherServers(t *testing.T) {
+	const uid = "web-1/7/once-a"
+	url := redistest.Start(t).URL()
+	other := openOver(t, url)
+	expected := jobs.Expected{{Prefix: "never/", MaxAge: time.Millisecond}}
+	for _, prefix := range []string{"held/", "expired/", "forced/", "unseen/"} {
+		expected = append(expected, jobs.Expectation{Prefix: prefix, MaxAge: time.Hour, Since: time.Now().Add(-2 * time.Hour)})
+	}
+	s, err := New(t.Context(), Options{URL: url, ExpectedJobs: expected})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	lock(t, other, uid, "held/1/done", time.Hour)
+	lock(t, other, uid, "expired/1/done", 10*time.Millisecond)
+	lock(t, other, uid, "forced/1/done", time.Hour)
+	if _, err := other.Force(t.Context(), holdfast.ForceRequest{Key: "forced/1/done"}); err != nil {
+		t.Fatal(err)
+	}
+	lock(t, other, uid, "lost/1", 20*time.Millisecond)
+	lastRun(t, s, "lost/", holdfast.JobLost) // The earlier ends have been reported by now.
+
+	summary, err := s.Jobs(t.Context(), holdfast.JobsRequest{}, nil)
+	if err != nil || len(summary.Jobs) != len(expected)+1 {
+		t.Fatalf("got %+v, %v; want the expected jobs and the lost one", summary, err)
+	}
+	for _, job := range summary.Jobs {
+		if job.Late != (job.Name == "never") || job.LateUnknown != (job.Name == "unseen") {
+			t.Errorf(`got %+v, want only "never" to be late, and only "unseen" to be unknown`, job)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"holdfast"
 	"holdfast/client"
 	"holdfast/cmd/holdfast/internal/connect"
+	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/internal/http/api"
 	"holdfast/internal/locks/jobs"
 	"holdfast/internal/locks/storeapi"
@@ -75,5 +76,30 @@ func TestJobsMergeServersWithPartialHistories(t *testing.T) {
 	got := readJobsFrom(t, urls...)
 	if len(got.Jobs) != 2 || got.Jobs[0].Name != "billing" || got.Jobs[1].Name != "report" || got.Failing != 2 || !got.Partial {
 		t.Errorf("got %+v, want a partial list of billing and report, both failing", got)
+	}
+}
+
+// staleStore reports its jobs as stale, as a node without a leader does.
+type staleStore struct{ storeapi.Store }
+
+func (s staleStore) Jobs(ctx context.Context, req holdfast.JobsRequest, visible storeapi.Scope) (holdfast.Jobs, error) {
+	summary, err := s.Store.Jobs(ctx, req, visible)
+	jobs.MarkStale(&summary)
+	return summary, err
+}
+
+func TestCheckDoesNotTrustAStaleNode(t *testing.T) {
+	stale := httptest.NewServer(api.New(staleStore{storeWithFailure(t, "report/1")}, api.Options{}))
+	defer stale.Close()
+	fresh := httptest.NewServer(api.New(storeWithFailure(t, "other/1"), api.Options{}))
+	defer fresh.Close()
+	command := &Jobs{Check: true, Limit: 10, Prefix: "report/"}
+	command.Server = []string{stale.URL}
+	if err := command.Run(); err == nil || exit.Status(err) != exit.Unavailable {
+		t.Errorf("with only a stale node: got %v, want the status %d", err, exit.Unavailable)
+	}
+	command.Server = append(command.Server, fresh.URL)
+	if err := command.Run(); err != nil {
+		t.Errorf("with a node that is up to date: got %v, want no error", err)
 	}
 }

@@ -44,6 +44,9 @@ func everything(raft raftstore.Stats, locks stats.Locks, err error) *Set {
 			{Prefix: "billing/"},
 		}
 	})
+	set.ExpectedJobs(func(context.Context) (holdfast.Jobs, error) {
+		return holdfast.Jobs{Jobs: []holdfast.Job{{Prefix: "report/", MaxAge: time.Hour, Late: true}}}, nil
+	})
 	set.Raft(func() raftstore.Stats { return raft })
 	set.Certificates(func() map[string]certs.Expiry {
 		return map[string]certs.Expiry{"server.pem": {At: time.Unix(1_800_000_000, 0), Renewal: time.Unix(1_790_000_000, 0)}}
