@@ -3,11 +3,13 @@ package browser
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/jobs"
 	"holdfast/internal/test/needs"
 )
 
@@ -98,6 +100,33 @@ func TestFailedJobAndItsMachineAreOnTheFirstScreen(t *testing.T) {
 	}
 }
 
+// expectLateJob makes the server expect a daily job that was due two hours ago. It must be called
+// before the first run.
+func (s *testServer) expectLateJob(prefix string) {
+	s.store.ExpectJobs(jobs.Expected{{Prefix: prefix, MaxAge: 26 * time.Hour, Since: time.Now().Add(-28 * time.Hour)}})
+}
+
+func TestLateJobsAndOlderRunsAreShown(t *testing.T) {
+	t.Parallel()
+	s := serve(t)
+	s.expectLateJob("audit-")
+	s.finishRun("web-1", "billing/1", "failed with status 3")
+	s.finishRun("web-1", "import/1", "failed with status 3")
+	s.lock(runUID("web-2"), "", "import/2")
+	s.succeedRun("web-3", "import/3")
+	p := s.browse(screen{width: 390, height: 844}).waitLive()
+	p.wantShown("failures", "2 failed or late jobs", "late: no success recorded, due 2 h")
+	p.wantText(`[...document.querySelectorAll("#failure-list .key")].map((name) => name.textContent).join()`, "billing,audit")
+	p.want(isOnFirstScreen(`document.getElementById("failures")`), "true")
+
+	p.js(`document.getElementById("nav-jobs").click()`)
+	p.wantShown("jobs", "3 jobs, 1 failed or lost, 1 late", "no success in", "import/2 still running", "1 key failed in the last 24 h")
+	p.wantText(jobRow("audit")+`.querySelector(".outcome").textContent`, "late")
+	p.wantText(jobRow("audit")+`.querySelector("a").hash`, "#view=history&prefix=audit-")
+	p.want(`document.documentElement.scrollWidth <= innerWidth`, "true")
+	p.want(contrast, `""`)
+}
+
 func TestJobsViewFollowsChangesAndFilters(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
@@ -154,7 +183,7 @@ func TestHTMLInJobsIsShownAsText(t *testing.T) {
 	s := serve(t)
 	const failure = `<img/src=x/onerror=ran("type")>`
 	texts := nasty[:10]
-	for i, text := range texts {
+	for i, text := range slices.Backward(texts) { // the first screen shows the newest failures
 		s.finishRun(text, fmt.Sprintf("%d%s/1", i, text), "failed with error "+failure+": "+text)
 	}
 	const addedElements = `document.querySelectorAll("script").length + "/" + document.querySelectorAll("img, iframe, style, svg[onload], b").length`

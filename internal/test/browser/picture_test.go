@@ -25,6 +25,7 @@ var pictures = flag.String("pictures", "", "directory into which TestPictures pu
 func TestPictures(t *testing.T) {
 	needs.Long(t)
 	s := serve(t, withCluster)
+	s.expectLateJob("audit/")
 	tabs := map[string]*tab{
 		"page.png":       s.browse(screen{width: 1360, height: 1000}),
 		"page-dark.png":  s.browse(screen{width: 1360, height: 1000, dark: true}),
@@ -34,6 +35,7 @@ func TestPictures(t *testing.T) {
 	of := s.browse(screen{width: 1360, height: 640, hash: "#key=deploy/web"}).waitLive()
 	defer traffic(s)()
 	pause(45 * time.Second)
+	s.lock(runUID("batch-1"), "", "cache/warm/2026-02-28")
 	jobScene(s)
 	scene(s)
 	pause(36 * time.Second) // until the owner of db/orders is overdue
@@ -44,7 +46,7 @@ func TestPictures(t *testing.T) {
 		p.wantShown("failures", "billing")
 		p.save(name)
 	}
-	jobs.wantShown("jobs-summary", "20 jobs")
+	jobs.wantShown("jobs-summary", "21 jobs")
 	jobs.save("page-jobs.png")
 	of.wantShown("key-line", "deploy-web-119")
 	of.wantShown("past", "deploy-web-117", "released by force")
