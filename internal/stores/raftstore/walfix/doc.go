@@ -59,7 +59,7 @@
 //	test    TestFilesAreWrittenWhereDirectoriesAreNotSynced
 //	until   the library skips directory syncs on Windows
 //
-//	bug     A corrupt metadata file makes bbolt v1.3.6 panic.
+//	bug     A corrupt metadata file makes bbolt panic.
 //	impact  The server crashes with a stack trace instead of a helpful error.
 //	patch   metaStore.Load in meta.go
 //	test    TestLogWithoutItsMetadataIsNotBegunAnew

@@ -70,7 +70,7 @@ func (m *metaStore) sealsTail(state types.PersistentState) bool {
 func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
-		if recover() != nil { // bbolt v1.3.6 can panic when it reads a corrupt file
+		if recover() != nil { // bbolt can panic when it reads a corrupt file
 			err = fmt.Errorf("%s is damaged", metadb.FileName)
 		}
 	}()
