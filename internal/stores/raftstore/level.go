@@ -68,7 +68,7 @@ func (s *Store) raiseLevel(ctx context.Context, cmd table.Command) (engine.Resul
 	}
 	r, err := s.propose(ctx, cmd)
 	if err == nil {
-		s.options.Logger.Info("earlier versions of holdfast cannot read the state from now on", "level", cmd.Level)
+		s.options.Logger.Info("earlier versions of holdfast cannot read the state from now on", "table_level", cmd.Level)
 	}
 	return r, err
 }

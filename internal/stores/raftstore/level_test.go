@@ -137,6 +137,9 @@ func TestLevelIsRaisedOnce(t *testing.T) {
 		})
 	}
 	asked.Wait()
+	if strings.Contains(log.String(), `from now on" level=`) {
+		t.Errorf("logged %s, want the table's level under another name than the log level", log.String())
+	}
 	if n := strings.Count(log.String(), "cannot read the state from now on"); n != 1 {
 		t.Errorf("logged %d times", n)
 	}
