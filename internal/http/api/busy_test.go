@@ -24,4 +24,7 @@ func TestExtensionsAreAnsweredAtTheLimitOnConnections(t *testing.T) {
 			WantBody(fmt.Sprintf(`{"tokens":[{"key":"k","version":%d}],"lost":[],"exp":#}`, version))
 	}
 	late.Post("/unlock", fmt.Sprintf(`{"uid":"job","tokens":[{"key":"k","version":%d}]}`, version)).WantStatus(200).WantBody(`{"unlocked":["k"]}`)
+	version = s.Lock("job", "k")
+	late.Post("/api/lock", `{"uid":"other","keys":"x"}`).WantStatus(429)
+	late.Post("/api/unlock", fmt.Sprintf(`{"uid":"job","keys":[{"key":"k","version":%d}]}`, version)).WantStatus(200).WantBody(`{"unlocked":["k"]}`)
 }

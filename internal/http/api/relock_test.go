@@ -28,6 +28,7 @@ type stallable struct {
 	*testServer
 	network *stalled.Network
 	config  *tls.Config // of clients; nil without TLS
+	prefix  string      // "api/" makes sendUnlock and overtake use the legacy routes
 }
 
 func openStallable(t *testing.T, service storeapi.Store, overTLS bool) *stallable {
@@ -103,12 +104,21 @@ func (s *stallable) connect(protocol string) *caller {
 	return c
 }
 
+// sendUnlock sends an unlock of "k" over c.
+func (s *stallable) sendUnlock(c *caller, version uint64) (status func() int) {
+	field := "tokens"
+	if s.prefix != "" {
+		field = "keys"
+	}
+	return c.send(s.prefix+"unlock", fmt.Sprintf(`"uid":"me",%q:[{"key":"k","version":%d}]`, field, version))
+}
+
 // overtake sends an unlock of "k" over first, and lets a lock over second get ahead of it inside the
 // server. It returns the status of the lock when both have been applied.
 func (s *stallable) overtake(first, second *caller, version uint64, lock string) int {
 	resume := s.network.Stall(first.conn)
-	unlocked := first.send("unlock", fmt.Sprintf(`"uid":"me","tokens":[{"key":"k","version":%d}]`, version))
-	locked := second.send("lock", `"uid":"me","exp":60000,`+lock)
+	unlocked := s.sendUnlock(first, version)
+	locked := second.send(s.prefix+"lock", `"uid":"me","exp":60000,`+lock)
 	var status int
 	answered := make(chan struct{})
 	go func() {
@@ -143,7 +153,7 @@ type slowHandler struct {
 }
 
 func (h slowHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == "/unlock" {
+	if strings.HasSuffix(r.URL.Path, "/unlock") {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			panic(http.ErrAbortHandler)
@@ -157,17 +167,18 @@ func (h slowHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // net/http is already reading the connection of the unlock again while its handler runs.
 func TestRelockWaitsForTheHandlerOfAnUnlock(t *testing.T) {
-	for _, protocol := range []string{"http/1.1", "h2"} {
-		t.Run(protocol, func(t *testing.T) {
+	for _, test := range []struct{ protocol, prefix string }{{"http/1.1", ""}, {"h2", ""}, {"http/1.1", "api/"}, {"h2", "api/"}} {
+		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
 			store, log := openStore(t), slog.New(slog.DiscardHandler)
 			handler := slowHandler{New(store, Options{Logger: log}), make(chan struct{}), make(chan struct{})}
 			s := &stallable{network: stalled.New(t, httpserver.NewTracker())}
 			run := func(server *httpserver.Server, l net.Listener) error { return server.Serve(s.network.Listener(l)) }
 			s.testServer = &testServer{apitest.Serve(t, store, httpserver.New(handler, httpserver.Limits{}, 10, log), run), handler.Handler}
-			first, second := s.connect(protocol), s.connect(protocol)
-			unlocked := first.send("unlock", fmt.Sprintf(`"uid":"me","tokens":[{"key":"k","version":%d}]`, s.Lock("me", "k")))
+			first, second := s.connect(test.protocol), s.connect(test.protocol)
+			s.prefix = test.prefix
+			unlocked := s.sendUnlock(first, s.Lock("me", "k"))
 			apitest.Receive(t, handler.began)
-			locked := second.send("lock", `"uid":"me","keys":"k","exp":60000`)
+			locked := second.send(s.prefix+"lock", `"uid":"me","keys":"k","exp":60000`)
 			answered := make(chan struct{})
 			go func() {
 				defer close(answered)
@@ -232,6 +243,11 @@ func TestRelockDoesNotOvertakeUnlock(t *testing.T) {
 				t.Errorf("the relock got status %d, want 200", status)
 			}
 			s.wantHolders("k", "me")
+			if test.unlock != "stream" && test.lock != "stream" {
+				s.prefix = "api/"
+				s.overtake(s.connect(test.unlock), s.connect(test.lock), s.Lock("me", "k"), `"keys":"k"`)
+				s.wantHolders("k", "me")
+			}
 		})
 	}
 }
