@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"net"
 	"slices"
@@ -13,13 +14,13 @@ import (
 )
 
 // trackedInput returns a tracked connection that has been read from, and sends more over it.
-func trackedInput(t *testing.T) (server net.Conn, send func(text string)) {
+func trackedInput(t *testing.T, tracker *arrival.Tracker) (server net.Conn, send func(text string)) {
 	t.Helper()
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := NewTracker().Track(socket)
+	l, err := tracker.Track(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +61,7 @@ func TestHTTP2InputIsPinnedUntilAllHandlersHaveStarted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	server, _ := trackedInput(t)
+	server, _ := trackedInput(t, NewTracker())
 	for size := 1; size <= frames.Len(); size++ {
 		var streams newStreams
 		for part := range slices.Chunk(frames.Bytes(), size) {
@@ -80,7 +81,7 @@ func TestHTTP2InputIsPinnedUntilAllHandlersHaveStarted(t *testing.T) {
 
 // The read with which net/http watches for a disconnect can receive the next request.
 func TestInputThatWasReadAheadIsPinned(t *testing.T) {
-	server, send := trackedInput(t)
+	server, send := trackedInput(t, NewTracker())
 	c := &conn{Conn: server, arrivals: arrival.Of(server)}
 	send(string(make([]byte, maxReadAhead)))
 	if _, err := c.Read(make([]byte, 1)); err != nil {
@@ -99,5 +100,30 @@ func TestInputThatWasReadAheadIsPinned(t *testing.T) {
 	}
 	if pin.Active() {
 		t.Error("the input is still pinned after net/http has read on")
+	}
+}
+
+// closeNotifyConn reports the end of the connection when it reads input, as TLS does.
+type closeNotifyConn struct{ net.Conn }
+
+func (c closeNotifyConn) Read([]byte) (int, error) {
+	_, err := c.Conn.Read(make([]byte, 64))
+	return 0, cmp.Or(err, io.EOF)
+}
+
+func TestEndOfAConnectionDelaysNobody(t *testing.T) {
+	for name, end := range map[string]func(*conn){
+		"the client closes TLS":     func(c *conn) { c.Read(make([]byte, 1)) },
+		"the server rejects a body": func(c *conn) { c.CloseWrite() },
+	} {
+		tracker := NewTracker()
+		server, send := trackedInput(t, tracker)
+		c := &conn{Conn: closeNotifyConn{server}, arrivals: arrival.Of(server)}
+		send("last")
+		end(c)
+		c.arrivals.WaitAll()
+		if n := tracker.Cancelled(); n != 0 {
+			t.Errorf("%s: %d waits have timed out, want 0", name, n)
+		}
 	}
 }
