@@ -7,7 +7,10 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"holdfast/internal/test/bubble"
 )
 
 // fixture is a tracked listener that accepts and reads only when the test does.
@@ -258,11 +261,12 @@ func TestStuckInputIsCancelledOnce(t *testing.T) {
 		f.send(client, server, "request")
 		f.read(server, 8)
 		pin := Of(server).Pin()
-		done := f.startWait(server)
-		for range patienceTicks + 1 {
-			f.tracker.tick()
+		if waited := f.measureWait(func() {}); waited < stuckPatience || waited > 400*time.Millisecond {
+			f.Errorf("the request waited for %v, want 300 to 400 ms", waited)
 		}
-		<-done
+		if n := f.tracker.Cancelled(); n != 1 {
+			f.Errorf("%d waits have timed out, want 1", n)
+		}
 		if pin.Active() {
 			f.Error("the pin is still active")
 		}
@@ -323,4 +327,73 @@ func TestTicketForInputThatWasAlreadyReadIsDropped(t *testing.T) {
 	f.tracker.forgetConsumed(&Of(server).source)
 	f.tracker.mu.Unlock()
 	f.expect(false, "the input has been read")
+}
+
+// measureWait returns how long a request waits in virtual time. It calls step before each tick.
+func (f *fixture) measureWait(step func()) (waited time.Duration) {
+	bubble.Test(f.T, func(*testing.T) {
+		go (&Conn{tracker: f.tracker}).WaitAll()
+		for synctest.Wait(); f.tracker.Waiting() > 0; synctest.Wait() {
+			step()
+			time.Sleep(tickInterval)
+			waited += tickInterval
+		}
+	})
+	return waited
+}
+
+func TestRequestOutwaitsABacklog(t *testing.T) {
+	eachMode(t, func(f *fixture) {
+		var backlog []net.Conn
+		for range 2 * time.Second / tickInterval {
+			client, server := f.dial(), f.accept()
+			f.send(client, server, "unlock")
+			f.read(server, 8)
+			backlog = append(backlog, server)
+		}
+		f.measureWait(func() {
+			last := len(backlog) - 1
+			Of(backlog[last]).MarkHandled()
+			backlog = backlog[:last]
+		})
+		if len(backlog) > 0 {
+			f.Errorf("the request overtook %d earlier requests, want 0", len(backlog))
+		}
+	})
+}
+
+func TestLaterTrafficDoesNotProlongTheWaitForStuckInput(t *testing.T) {
+	eachMode(t, func(f *fixture) {
+		stuckClient, stuck := f.connect()
+		client, server := f.connect()
+		f.send(stuckClient, stuck, "unl")
+		waited := f.measureWait(func() {
+			if _, err := io.WriteString(client, "x"); err != nil {
+				f.Error(err)
+			}
+			f.read(server, 8)
+			Of(server).MarkHandled()
+		})
+		if waited > 400*time.Millisecond {
+			f.Errorf("the request waited for %v, want at most 400 ms", waited)
+		}
+	})
+}
+
+func TestLaterConnectionsGetALaterTicket(t *testing.T) {
+	eachMode(t, func(f *fixture) {
+		queued := func() bool { return queueLength(f.listener.(*listener).source.fd) == 2 }
+		f.dial()
+		f.dial()
+		f.until("two connections are queued", queued)
+		first := Of(f.accept()).oldest()
+		f.dial()
+		f.until("the third connection is queued", queued)
+		f.expect(true, "connections are queued")
+		horizon := f.tracker.last // of a request that arrives after the third connection
+		second, third := Of(f.accept()).oldest(), Of(f.accept()).oldest()
+		if second != first || third <= first || third > horizon {
+			f.Errorf("got the tickets %d, %d and %d, want two equal ones and a later one up to %d", first, second, third, horizon)
+		}
+	})
 }

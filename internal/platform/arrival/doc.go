@@ -20,7 +20,7 @@
 //
 //   - A connection is ignored while a write to it is blocked.
 //   - A ticket covers a limited number of bytes; see Options.Span.
-//   - A ticket is cancelled once it has delayed a request for [Patience].
+//   - A ticket is cancelled once it has delayed a request for too long; see [Patience].
 //
 // Only Linux is supported. Elsewhere connections are not tracked, and nothing waits.
 package arrival

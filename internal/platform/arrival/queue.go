@@ -1,6 +1,9 @@
 package arrival
 
-import "container/heap"
+import (
+	"container/heap"
+	"time"
+)
 
 // entry is an element of one of the Tracker's queues. In Tracker.blockers it stands for a socket or
 // a Pin with unhandled input. In Tracker.waiters it stands for a waiting request.
@@ -11,7 +14,7 @@ type entry struct {
 	source *source // nil for pins and waiters
 
 	done  chan struct{} // for a waiter: closed when the wait is over
-	since int           // for a waiter: the value of Tracker.ticks when the wait started
+	since time.Duration // for a waiter: the value of Tracker.spent when the wait started
 }
 
 // queue is a heap of entries with the lowest ticket first.

@@ -2,6 +2,7 @@ package arrival
 
 import (
 	"container/heap"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -11,10 +12,17 @@ const (
 	// it. The tracker measures this time by counting the ticks of a timer instead of reading the
 	// clock. A stall of the whole process then counts as only one tick, and does not make the wait
 	// time out.
-	Patience = patienceTicks * tickInterval
+	//
+	// A request waits this long only while the server is working through a backlog of earlier
+	// input. Otherwise stuckPatience applies.
+	Patience = 3 * time.Second
 
-	patienceTicks = 30
-	tickInterval  = 100 * time.Millisecond
+	// stuckPatience is how long a request waits while none of the earlier input is being handled,
+	// as when a client stops in the middle of a request. It is less than half of the default TTL of
+	// one second, so that such a client cannot make other owners miss their renewals.
+	stuckPatience = 300 * time.Millisecond
+
+	tickInterval = 25 * time.Millisecond
 )
 
 // Options configure a [Tracker].
@@ -40,10 +48,12 @@ type Tracker struct {
 	last     uint64          // the newest ticket
 	blockers queue           // sockets and pins with unhandled input, earliest arrival first
 	waiters  queue           // waiting requests, ordered by the newest ticket that each one waits for
-	ticks    int
-	ticking  bool
 
-	cancelled int
+	ticking    bool
+	spent      time.Duration // the patience that all ticks so far have used up
+	progressed bool          // since the last tick, input that the oldest waiter waits for has been handled
+
+	timeouts int
 }
 
 // NewTracker returns a tracker without listeners. It needs no Close: it holds system resources only
@@ -59,12 +69,12 @@ func (t *Tracker) Waiting() int {
 	return len(t.waiters)
 }
 
-// Cancelled returns how often the tracker has given up waiting for some input. It gives up when a
-// request has waited for the [Patience] timeout and the input is still unhandled.
+// Cancelled returns the number of waits that ended because the tracker gave up on earlier input;
+// see [Patience].
 func (t *Tracker) Cancelled() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.cancelled
+	return t.timeouts
 }
 
 // source is a socket that receives input: a connection or a listener. Its tickets are sequence
@@ -185,6 +195,10 @@ func (t *Tracker) release(s *source) {
 // longer have to wait. It must be called after each change to s.
 func (t *Tracker) update(s *source) {
 	ticket := s.oldest()
+	awaited := s.entry.position > 0 && len(t.waiters) > 0 && s.entry.ticket <= t.waiters[0].ticket
+	if awaited && ticket != s.entry.ticket {
+		t.progressed = true
+	}
 	if s.ended || s.suspended > 0 || s.busy && !s.hungUp {
 		ticket = 0
 	}
@@ -213,7 +227,7 @@ func (t *Tracker) await(horizon uint64) <-chan struct{} {
 	if !t.isBlocked(horizon) {
 		return nil
 	}
-	waiter := &entry{done: make(chan struct{}), since: t.ticks}
+	waiter := &entry{done: make(chan struct{}), since: t.spent}
 	t.waiters.set(waiter, horizon)
 	if !t.ticking {
 		t.ticking = true
@@ -226,23 +240,32 @@ func (t *Tracker) await(horizon uint64) <-chan struct{} {
 // request has waited longer than the timeout, tick treats the input that it is waiting for as
 // handled. Unlike the methods above, tick locks t.mu itself.
 func (t *Tracker) tick() {
+	// A timer's goroutine runs ahead of the goroutines that are waiting for a CPU. Give them their
+	// turn first, so that their input does not appear to be stuck.
+	runtime.Gosched()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.ticks++
+	if t.progressed {
+		t.spent += tickInterval
+	} else {
+		t.spent += tickInterval * (Patience / stuckPatience)
+	}
+	t.progressed = false
 	var horizon uint64
 	for _, waiter := range t.waiters {
-		if t.ticks-waiter.since > patienceTicks {
+		if t.spent-waiter.since > Patience {
 			horizon = max(horizon, waiter.ticket)
 		}
 	}
 	for t.isBlocked(horizon) {
-		t.cancelled++
 		cancelled := heap.Pop(&t.blockers).(*entry)
 		if s := cancelled.source; s != nil {
 			s.readTicket, s.unreadTicket = 0, 0
 		}
 	}
+	waiting := len(t.waiters)
 	t.wake()
+	t.timeouts += waiting - len(t.waiters)
 	t.ticking = len(t.waiters) > 0
 	if t.ticking {
 		time.AfterFunc(tickInterval, t.tick)
