@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // A job is the command and all its descendants. On Linux this process is a subreaper, so every
@@ -22,6 +24,10 @@ type tracker struct {
 	// command. They are not part of the job. An example is the tee in "holdfast run … > >(tee
 	// log)".
 	inherited map[processID]bool
+
+	// sessions limits the job to the orphans in these sessions, unless it is nil; see
+	// excludeDaemons.
+	sessions map[int]bool
 }
 
 // newTracker returns a tracker for the processes that the command will start, or nil if this system
@@ -55,6 +61,9 @@ func (t *tracker) roots() ([]*process, error) {
 	}
 	ownGroup := syscall.Getpgrp()
 	return slices.DeleteFunc(childrenOf(os.Getpid(), snapshot), func(p *process) bool {
+		if t.sessions != nil && !t.sessions[p.session] {
+			return true
+		}
 		// Exclude the processes in t.inherited, which existed before the command started. Also
 		// exclude the orphans that they have left, which can be recognized by their process group.
 		// The job has a group of its own, so an orphan in the same group as this process is not
@@ -76,13 +85,71 @@ func (g *group) roots() []*process {
 	return roots
 }
 
+// excludeDaemons removes daemons from the job, so that they are neither signaled nor awaited. A
+// daemon is an orphan in another session. A process whose parent still belongs to the job, such as
+// the child of su, is a worker even if it has its own session.
+func (g *group) excludeDaemons() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	own, err := unix.Getsid(0)
+	if g.tracker == nil || err != nil {
+		return
+	}
+	g.tracker.sessions = map[int]bool{own: true}
+	walk(g.roots(), func(p *process) bool {
+		g.tracker.sessions[p.session] = true
+		return true
+	})
+}
+
+// includeDaemons undoes excludeDaemons.
+func (g *group) includeDaemons() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.tracker != nil {
+		g.tracker.sessions = nil
+	}
+}
+
+// detachWrapped removes the processes that can expect the signal s from their parent from the given
+// trees, and returns them. A wrapper such as su, tini or supervisord starts its child in another
+// process group and forwards signals to it. Shells forward nothing.
+func detachWrapped(roots []*process, s syscall.Signal) (wrapped []*process) {
+	walk(roots, func(p *process) bool {
+		if len(p.children) == 0 || p.ignores(s) || p.offLimits() || isShell(p.pid) {
+			return true
+		}
+		if isHoldfast(p.pid) {
+			return false // a nested run also decides whether its job may be resumed
+		}
+		var sameGroup []*process
+		for _, child := range p.children {
+			if child.group == p.group {
+				sameGroup = append(sameGroup, child)
+			} else {
+				wrapped = append(wrapped, child)
+			}
+		}
+		p.children = sameGroup
+		return true
+	})
+	return wrapped
+}
+
 // signalJob sends s to every process of the job. Each process must get the signal only once,
 // because many programs abort their cleanup on a second signal. signalJob therefore skips the
 // descendants of a nested "holdfast run", which forwards the signal itself.
-func (g *group) signalJob(s syscall.Signal) {
+//
+// If trustWrappers is true, signalJob also skips the children of wrappers; see detachWrapped. If a
+// wrapper exits and leaves its child running, terminateOrphans signals that child.
+func (g *group) signalJob(s syscall.Signal, trustWrappers bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	roots := g.roots()
+	var wrapped []*process
+	if trustWrappers {
+		wrapped = detachWrapped(roots, s)
+	}
 	signaledGroup := g.killGroup(s, roots)
 	walk(roots, func(p *process) bool {
 		p.signal(s, signaledGroup)
@@ -100,6 +167,10 @@ func (g *group) signalJob(s syscall.Signal) {
 	})
 	if s == syscall.SIGTERM {
 		g.killGroup(syscall.SIGCONT, roots) // a stopped process cannot handle SIGTERM
+		walk(wrapped, func(p *process) bool {
+			p.signal(syscall.SIGCONT, signaledGroup)
+			return !isHoldfast(p.pid)
+		})
 	}
 }
 
@@ -121,12 +192,13 @@ func (g *group) killJob() {
 }
 
 // terminateOrphans sends SIGTERM to the processes that outlive the command. The cause argument is
-// the signal that ended the command.
+// the signal that ended the command. It returns the processes that it has signaled, if known.
 //
 // It skips a process that has already received that signal or SIGTERM, because the process is
 // already shutting down. It also skips the children of such a process, because they may be part of
-// its cleanup. If the children outlive their parent, a later call signals them.
-func (g *group) terminateOrphans(cause syscall.Signal) {
+// its cleanup, and the children of wrappers. If the children outlive their parent, a later call
+// signals them.
+func (g *group) terminateOrphans(cause syscall.Signal) (terminated []*process) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.tracker == nil {
@@ -134,19 +206,24 @@ func (g *group) terminateOrphans(cause syscall.Signal) {
 			g.killGroup(syscall.SIGTERM, nil)
 			g.killGroup(syscall.SIGCONT, nil)
 		}
-		return
+		return nil
 	}
-	walk(g.roots(), func(p *process) bool {
+	roots := g.roots()
+	detachWrapped(roots, syscall.SIGTERM)
+	walk(roots, func(p *process) bool {
 		s, signaled := g.signaled[p.processID]
 		if signaled && (s == syscall.SIGTERM || s == cause) {
 			return false
 		}
 		g.signaled[p.processID] = syscall.SIGTERM
 		nested := isHoldfast(p.pid)
-		p.signal(syscall.SIGTERM, noGroup)
+		if p.signal(syscall.SIGTERM, noGroup) {
+			terminated = append(terminated, p)
+		}
 		p.signal(syscall.SIGCONT, noGroup)
 		return !nested
 	})
+	return terminated
 }
 
 // jobExited reports whether all processes of the job have exited. It must be called only after the
@@ -165,7 +242,7 @@ func (g *group) jobExited() bool {
 		return onlyZombies || g.killGroup(0, nil) == noGroup
 	case !hasChildren:
 		return true
-	case len(g.tracker.inherited) == 0:
+	case len(g.tracker.inherited) == 0 && g.tracker.sessions == nil:
 		return false
 	}
 	// Scan for remaining processes of the job. If a process forks and exits during the scan, the
@@ -182,21 +259,43 @@ func (g *group) survivedKillFor(d time.Duration) bool {
 	return !g.killedAt.IsZero() && time.Since(g.killedAt) >= d
 }
 
-// describeJob returns the names and PIDs of the job's first few processes, for use in a message.
-func (g *group) describeJob() string {
-	const maxNamed = 5
-
+// processes returns all processes of the job, or nil if they cannot be listed.
+func (g *group) processes() (all []*process) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var names []string
 	walk(g.roots(), func(p *process) bool {
-		names = append(names, fmt.Sprintf("%q (PID %d)", p.name, p.pid))
+		all = append(all, p)
 		return true
 	})
-	switch {
-	case len(names) == 0:
+	return all
+}
+
+// onlyUnkillableRemain reports whether the job has processes that this process may not signal, and
+// no other running processes.
+func (g *group) onlyUnkillableRemain() bool {
+	all := g.processes()
+	killable := func(p *process) bool { return p.running && !p.offLimits() }
+	return slices.ContainsFunc(all, (*process).offLimits) && !slices.ContainsFunc(all, killable)
+}
+
+// describeJob names the processes of the job, for use in a message.
+func (g *group) describeJob() string {
+	all := g.processes()
+	if len(all) == 0 {
 		return fmt.Sprintf("the processes started by PID %d", g.pid)
-	case len(names) > maxNamed:
+	}
+	return describeProcesses(all)
+}
+
+// describeProcesses returns the names and PIDs of the first few processes.
+func describeProcesses(processes []*process) string {
+	const maxNamed = 5
+
+	var names []string
+	for _, p := range processes {
+		names = append(names, fmt.Sprintf("%q (PID %d)", p.name, p.pid))
+	}
+	if len(names) > maxNamed {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
 	}
 	return strings.Join(names, ", ")

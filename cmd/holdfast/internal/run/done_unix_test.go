@@ -235,3 +235,42 @@ func TestCommandThatWentOnHasOneHold(t *testing.T) {
 		}
 	})
 }
+
+func TestFailureNoteSharesTheTimeLimitOfTheUnlock(t *testing.T) {
+	for _, test := range []struct {
+		outage          time.Duration
+		noted, unlocked bool
+	}{
+		{0, true, true},
+		{2 * time.Second, true, true},
+		{4100 * time.Millisecond, false, true},
+		{time.Minute, false, false},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			server := holdfasttest.Start(t)
+			m := newMachine(t, server, "m")
+			m.Exp, m.locks = jobExp, server.ClientWith(client.Options{Patience: jobPatience})
+			held := m.begin()
+			holders := func() []holdfast.Holder {
+				lock, err := server.Get(t.Context(), m.Key[0])
+				if err != nil {
+					t.Fatal(err)
+				}
+				return lock.Holders
+			}
+			server.GoAway()
+			time.AfterFunc(test.outage, server.ComeBack)
+			began := time.Now()
+			m.noteFailure(m.locks, held, exit.With(3, ""))
+			noted := holders()[0].Note == "failed with status 3"
+			m.unlock(held)
+			if unlocked := len(holders()) == 0; noted != test.noted || unlocked != test.unlocked {
+				t.Errorf("got noted %t and unlocked %t, want %+v", noted, unlocked, test)
+			}
+			if took := time.Since(began); took > unlockTimeout+500*time.Millisecond {
+				t.Errorf("outage of %v: the run took %v to end, want about %v at most", test.outage, took, unlockTimeout)
+			}
+			time.Sleep(test.outage)
+		})
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -62,7 +64,7 @@ func readProcess(pid int) (*process, error) {
 func parseStat(pid int, stat string) (*process, error) {
 	// These constants are the positions of the fields, counted from the first field after the
 	// process name.
-	const state, parent, group, start, ignored = 0, 1, 2, 19, 30
+	const state, parent, group, session, start, ignored = 0, 1, 2, 3, 19, 30
 
 	// The name is in parentheses, and may itself contain parentheses and spaces.
 	nameStart, nameEnd := strings.IndexByte(stat, '('), strings.LastIndexByte(stat, ')')
@@ -75,11 +77,12 @@ func parseStat(pid int, stat string) (*process, error) {
 		name:      stat[nameStart+1 : nameEnd],
 		running:   !strings.ContainsAny(fields[state], "TtZX"),
 	}
-	var errs [4]error
+	var errs [5]error
 	p.parent, errs[0] = strconv.Atoi(fields[parent])
 	p.group, errs[1] = strconv.Atoi(fields[group])
 	p.start, errs[2] = strconv.ParseUint(fields[start], 10, 64)
 	p.ignored, errs[3] = strconv.ParseUint(fields[ignored], 10, 64)
+	p.session, errs[4] = strconv.Atoi(fields[session])
 	return p, errors.Join(errs[:]...)
 }
 
@@ -91,4 +94,13 @@ func isHoldfast(pid int) bool {
 	}
 	other, err := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
 	return err == nil && os.SameFile(own, other)
+}
+
+var shells = []string{"sh", "ash", "bash", "busybox", "csh", "dash", "fish", "ksh", "ksh93", "mksh", "tcsh", "zsh"}
+
+// isShell reports whether the process is a shell. It checks the binary, because a process that runs
+// a script has the name of that script.
+func isShell(pid int) bool {
+	binary, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
+	return err == nil && slices.Contains(shells, filepath.Base(strings.TrimSuffix(binary, " (deleted)")))
 }

@@ -13,3 +13,5 @@ func listProcesses() ([]*process, error) { return nil, errors.ErrUnsupported }
 func readProcess(int) (*process, error) { return nil, errors.ErrUnsupported }
 
 func isHoldfast(int) bool { return false }
+
+func isShell(int) bool { return false }

@@ -19,6 +19,7 @@ type process struct {
 	name    string
 	parent  int    // the PID of the parent
 	group   int    // the ID of the process group
+	session int    // the ID of the session
 	running bool   // neither stopped nor a zombie
 	ignored uint64 // bit n-1 is set if the process ignores signal n
 
@@ -26,6 +27,9 @@ type process struct {
 }
 
 func (p *process) ignores(s syscall.Signal) bool { return p.ignored&(1<<(s-1)) != 0 }
+
+// offLimits reports whether this process lacks the permission to signal p.
+func (p *process) offLimits() bool { return syscall.Kill(p.pid, 0) == syscall.EPERM }
 
 // noGroup is a process group ID that matches no group.
 const noGroup = -1

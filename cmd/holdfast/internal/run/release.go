@@ -19,6 +19,14 @@ import (
 // hold would expire later than that, Command.release waits and unlocks it on time.
 const atLeastSlack = time.Second
 
+// releaseDeadline returns the time at which a release that starts now must give up.
+func (c *Command) releaseDeadline() time.Time {
+	if c.releaseBy.IsZero() {
+		return time.Now().Add(unlockTimeout)
+	}
+	return c.releaseBy
+}
+
 // release releases the keys after the command has exited, and reports whether the hold was lost
 // while the command ran.
 //
@@ -38,7 +46,7 @@ func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Du
 		return errors.Is(g.held.Err(), client.ErrEnded)
 	}
 	end := time.Now().Add(remaining)
-	ctx, cancel := context.WithTimeout(context.Background(), unlockTimeout)
+	ctx, cancel := context.WithDeadline(context.Background(), c.releaseDeadline())
 	defer cancel()
 	if c.Bind {
 		// The hold must outlive this process, but --bind has bound it to the client's connection. A
@@ -55,6 +63,7 @@ func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Du
 		c.unlock(g.held) // some of the keys are lost, so release the others
 		return true
 	case extension.Exp > remaining+atLeastSlack && !g.interrupted:
+		c.releaseBy = time.Time{} // the unlock after the pause has its own time limit
 		pause, interrupt := context.WithCancel(context.Background())
 		defer interrupt()
 		if untilDone(g.signals, interrupt, func() { timing.Sleep(pause, time.Until(end)) }) == nil {
