@@ -66,8 +66,7 @@ func (s *testbed) redisAgent(on *netns.Host) *agent {
 }
 
 func (s *testbed) startAgent(name string, on *netns.Host, env []string, args ...string) *agent {
-	// Real clients have their own processors, so starting many of them must not starve the nodes.
-	command := on.Command("nice", append([]string{"-n", "5"}, args...)...)
+	command := clientCommand(on, args...)
 	command.Env = slices.Concat(plainEnvironment(), env, []string{"PYTHONPATH=" + pythonClient + ":" + s.d.Dir, "PYTHONDONTWRITEBYTECODE=1"})
 	stdin, err := command.StdinPipe()
 	s.must(err)

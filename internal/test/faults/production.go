@@ -203,13 +203,19 @@ func (m *machines) place(c *clientProcess, n int) {
 	localCommand := c.Command
 	c.Command = func() *exec.Cmd {
 		local := localCommand()
-		command := m.clients[n%len(m.clients)].Command(local.Path, local.Args[1:]...)
+		command := clientCommand(m.clients[n%len(m.clients)], local.Args...)
 		command.Env, command.Stdout = append(local.Env, "NODE_EXTRA_CA_CERTS="+m.ca()), local.Stdout
 		return command
 	}
 }
 
-// start starts the nodes together, because the first node waits for the others, and then HAProxy.
+// clientCommand returns a command that runs a client with a low priority. Real clients have their
+// own processors, so their start-up and their TLS handshakes must not starve the nodes.
+func clientCommand(on *netns.Host, args ...string) *exec.Cmd {
+	return on.Command("nice", append([]string{"-n", "5"}, args...)...)
+}
+
+// start starts the nodes together, as the manual does, and then HAProxy.
 func (m *machines) start(ctx context.Context) error {
 	for _, h := range m.nodes {
 		if err := m.server(h).launch(); err != nil {
