@@ -133,10 +133,8 @@ suite("addresses", { timeout: 120_000, skip }, () => {
     at[one].stop();
     await until(() => holdfast.check("x").then(() => true, () => false));
     mock.mockImplementation(failWith("ENOTFOUND"));
-    await until(() => {
-      holdfast.close();
-      return holdfast.check("x").then(() => false, ({ message }) => message.includes("ENOTFOUND"));
-    });
+    at[two].stop(); // a connection that works would stay
+    await until(() => holdfast.check("x").catch(({ message }) => message.includes("ENOTFOUND")));
   });
 
   test("a wrapper of the global fetch sees every call, and the client still leaves a silent address", async (t) => {
