@@ -33,6 +33,7 @@ func everything(raft raftstore.Stats, locks stats.Locks, err error) *Set {
 	}
 	set := New("v1", "raft")
 	set.Ready(func(context.Context) error { return err })
+	set.Ordering(func() int { return 2 })
 	set.Log(func() uint64 { return 6 })
 	set.Requests(func() api.Stats {
 		return api.Stats{EventStreams: 3, Streams: 4, Requests: []stats.Outcome{{Operation: "lock", Outcome: "ok", Took: some.Read()}}}

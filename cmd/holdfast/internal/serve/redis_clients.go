@@ -12,6 +12,7 @@ import (
 	"holdfast"
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/cmd/holdfast/internal/settings"
+	"holdfast/internal/platform/arrival"
 	"holdfast/internal/platform/busypoll"
 	"holdfast/internal/platform/listen"
 	"holdfast/internal/redis/redisapi"
@@ -24,11 +25,11 @@ type redisClientSettings struct {
 }
 
 // listenRedis opens the listener for Redis clients. It returns nil if --redis-listen is unset.
-func (c *Command) listenRedis() (net.Listener, error) {
+func (c *Command) listenRedis(arrivals *arrival.Tracker) (net.Listener, error) {
 	if c.RedisListen == "" {
 		return nil, nil
 	}
-	listener, err := listen.Tracked(net.ListenConfig{}, string(c.RedisListen), redisapi.NewTracker())
+	listener, err := listen.Tracked(net.ListenConfig{}, string(c.RedisListen), arrivals)
 	if err != nil {
 		return nil, exit.UsageError(fmt.Sprintf("--redis-listen (REDIS_LISTEN): %v", err))
 	}
