@@ -2,6 +2,8 @@ package openapi
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -63,6 +65,28 @@ func TestDocumentWithAMistakeIsRefused(t *testing.T) {
 				t.Errorf("got %v, want an error about %s", err, test.want)
 			}
 		})
+	}
+}
+
+func TestParseWorksInAnyDirectory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "My Projects", "café")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(dir)
+	if _, err := Parse([]byte(small)); err != nil {
+		t.Errorf("got %v, want no error", err)
+	}
+}
+
+func TestManyProblemsAreSummarized(t *testing.T) {
+	paths := "paths:\n"
+	for _, name := range "abcdefghij" {
+		paths += "  /" + string(name) + `/{id}: {get: {operationId: ` + string(name) + `, responses: {"204": {description: None.}}}}` + "\n"
+	}
+	_, err := Parse([]byte(strings.Replace(small, "paths:\n", paths, 1)))
+	if err == nil || strings.Count(err.Error(), "\n") != 3 || !strings.HasSuffix(err.Error(), "and 7 more") {
+		t.Errorf("got %v, want three problems and a count of the other seven", err)
 	}
 }
 
