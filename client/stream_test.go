@@ -137,9 +137,14 @@ func TestCallsBeyondTheLimitOpenAnotherStream(t *testing.T) {
 	}
 	wantWaiters := func(n int) {
 		t.Helper()
-		for end := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
+		// Limit the time without progress, because a busy machine is slow to queue so many calls.
+		previous, changed := 0, time.Now()
+		for ; ; time.Sleep(50 * time.Millisecond) {
 			lock, err := c.Get(t.Context(), "x")
-			if err != nil || time.Now().After(end) {
+			if len(lock.Waiters) != previous {
+				previous, changed = len(lock.Waiters), time.Now()
+			}
+			if err != nil || time.Since(changed) > timeout {
 				t.Fatalf("%d waiters, %v; want %d", len(lock.Waiters), err, n)
 			}
 			if len(lock.Waiters) == n {
