@@ -44,7 +44,7 @@ type commandLine struct {
 	Status  commands.Status  `cmd:"" group:"server-commands" help:"Show server and cluster status."`
 	Health  admin.Health     `cmd:"" group:"server-commands" help:"Check whether the local server is ready."`
 	Cluster commands.Cluster `cmd:"" group:"server-commands" help:"Show or change the nodes of a cluster."`
-	Backup  admin.Backup     `cmd:"" group:"server-commands" help:"Write a backup to standard output."`
+	Backup  admin.Backup     `cmd:"" group:"server-commands" help:"Write a backup to a file or to standard output."`
 	Restore admin.Restore    `cmd:"" group:"server-commands" help:"Create a data directory from a backup."`
 	Bench   commands.Bench   `cmd:"" group:"server-commands" help:"Measure a server's throughput and latency."`
 

@@ -7,6 +7,7 @@
 #   kubectl attach -i holdfast-0 <locks.backup
 #   kubectl delete statefulset holdfast
 #
+# Wait for the longest TTL that your programs use, so that locks granted after the backup expire.
 # Then apply deploy/kubernetes/tls/nodes or deploy/kubernetes/nodes, as for the first deployment.
 resources:
   - ../nodes

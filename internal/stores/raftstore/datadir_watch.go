@@ -25,7 +25,7 @@ func (s *Store) watchDataDir() {
 		if !s.disk.IsLost() || !timing.Sleep(s.ctx, dataDirCheckInterval) || !s.disk.IsLost() {
 			continue
 		}
-		remedy := "save the locks before you stop this server: holdfast backup > locks.backup, then holdfast restore locks.backup --data-dir DIR"
+		remedy := "save the locks before you stop this server: holdfast backup --output locks.backup, then holdfast restore locks.backup --data-dir DIR"
 		if s.peers != nil {
 			remedy = "replace this node: holdfast cluster remove " + s.members.identity.ID + ", then start it with --join; " +
 				"if the cluster has no other node, save the locks first, with holdfast backup"

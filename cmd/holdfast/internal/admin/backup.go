@@ -23,6 +23,7 @@ import (
 // Backup implements "holdfast backup".
 type Backup struct {
 	connect.Flags
+	Output  settings.NonEmpty `placeholder:"FILE" help:"Write the backup to this file instead of standard output. The file is replaced only after a complete backup, and only its owner can read it."`
 	Reason  string            `placeholder:"TEXT" xor:"server" help:"Reason to record in the server's audit log, at most 1024 bytes."`
 	DataDir settings.NonEmpty `placeholder:"DIR" xor:"server" help:"Back up the data directory of a stopped server instead of contacting a running server."`
 }
@@ -38,17 +39,25 @@ $TMPDIR.
 
 Examples:
 
-    holdfast backup > locks.backup
-    holdfast backup --data-dir holdfast-data > locks.backup`
+    holdfast backup --output locks.backup
+    holdfast backup --data-dir holdfast-data --output locks.backup`
 }
 
-// Run streams the backup to stdout and validates it along the way.
+// Run writes the backup to the output file or to stdout.
 func (c *Backup) Run() error {
-	if output.StdoutIsTerminal() {
-		return exit.UsageError("a backup is binary data; redirect it to a file with holdfast backup > FILE")
+	if c.Output != "" && c.Output != "-" {
+		return replaceFile(string(c.Output), c.writeTo)
 	}
+	if output.StdoutIsTerminal() {
+		return exit.UsageError("a backup is binary data; write it to a file with holdfast backup --output FILE")
+	}
+	return c.writeTo(os.Stdout)
+}
+
+// writeTo streams the backup to out and validates it along the way.
+func (c *Backup) writeTo(out io.Writer) error {
 	if c.DataDir != "" {
-		return raftstore.BackupDir(string(c.DataDir), os.Stdout)
+		return raftstore.BackupDir(string(c.DataDir), out)
 	}
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		// Decode a copy of the stream to detect a truncated or corrupt backup.
@@ -59,7 +68,7 @@ func (c *Backup) Run() error {
 			read.CloseWithError(err)
 			decoded <- err
 		}()
-		err := locks.Backup(ctx, io.MultiWriter(os.Stdout, write), c.Reason)
+		err := locks.Backup(ctx, io.MultiWriter(out, write), c.Reason)
 		write.Close()
 		if decodeErr := <-decoded; err == nil && decodeErr != nil {
 			return fmt.Errorf("the backup is incomplete or damaged: %w", decodeErr)
@@ -78,6 +87,9 @@ func (Restore) Help() string {
 	return `Creates the data directory for a single server. Every lock in the backup is held again,
 with its full TTL. Changes made after the backup are lost. New fencing tokens are higher
 than those of the original service, so protected resources still reject stale owners.
+
+Before you start the restored server, leave the original service stopped for the longest
+TTL that your programs use, so that locks granted after the backup have expired.
 
 Take a new backup immediately after the restore. If you later restore a backup from
 before this restore, the server can issue the same fencing tokens again.
