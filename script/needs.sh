@@ -66,6 +66,8 @@ look() {
 	need prometheus command -v promtool # the alert rules
 	need kubernetes-client command -v kubectl # the manifests
 	need systemd command -v systemd-analyze # the systemd unit
+	need shellcheck command -v shellcheck # make check
+	need lua-check command -v luacheck
 	need groff command -v groff # the manual pages
 	need "chromium fonts-dejavu-core" browser # the web UI
 }
