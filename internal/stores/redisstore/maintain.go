@@ -77,6 +77,9 @@ func (s *Store) setFull(full error) {
 
 // setUnavailable records why Redis is unavailable, or nil if it is available, and logs transitions.
 func (s *Store) setUnavailable(err error) {
+	// A server that starts before Redis cannot tell a new Redis from one that has restarted empty,
+	// so it pauses as it would after a restart.
+	isFirstPause := err == errRestoring && len(s.restoration.pastTerms) == 0
 	var message string
 	if err != nil {
 		message, _ = redisconn.Explain(err)
@@ -92,7 +95,10 @@ func (s *Store) setUnavailable(err error) {
 	switch {
 	case err == nil && before != nil:
 		s.options.Log.Info("Redis is reachable", "server", s.id)
-	case err != nil && (before == nil || before.Error() != message):
+	case err == nil || before != nil && before.Error() == message: // no change
+	case isFirstPause:
+		s.options.Log.Info("connected to Redis; waiting briefly in case other servers have locks to restore")
+	default:
 		s.options.Log.Error("Redis cannot be used; serving anyway, and not ready until it can", "reason", message)
 	}
 }

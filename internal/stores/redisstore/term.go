@@ -105,6 +105,10 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 		if err != nil {
 			return rueidis.NewErrorResult(err)
 		}
+		// The connection may have been replaced and closed while this call was waiting.
+		if latest := s.conn.Client(); latest != nil {
+			client = latest
+		}
 		if t != last {
 			last, tries = t, 0
 		}
@@ -138,9 +142,6 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 		// retries with the latest connection.
 		if isRejection(err) {
 			return rueidis.NewErrorResult(err)
-		}
-		if latest := s.conn.Client(); latest != nil {
-			client = latest
 		}
 	}
 }

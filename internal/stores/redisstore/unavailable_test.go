@@ -46,6 +46,9 @@ func TestStartsWithoutRedis(t *testing.T) {
 	if !strings.Contains(log.String(), "Redis is reachable") {
 		t.Fatalf("logged %s, want that Redis is available", &log)
 	}
+	if text := log.String(); strings.Contains(text, "has restarted") || strings.Contains(text, "lost its data") {
+		t.Errorf("logged %s, want no report of a restart or of lost data at a first start", text)
+	}
 }
 
 // When Redis is killed and restarts without data, waiters are queued again, and versions still grow.
@@ -320,6 +323,9 @@ func TestLeastPermissions(t *testing.T) {
 		permit(server)
 		server.Do("ACL", "SETUSER", "holdfast", ">p@ss/w")
 		wantWorking(t, "redis://holdfast:p%40ss%2Fw@"+server.Addr())
+		if denied := strings.TrimSpace(server.Do("ACL", "LOG")); denied != "" {
+			t.Errorf("Redis has logged these denials, want none:\n%s", denied)
+		}
 	})
 	t.Run("Sentinel", func(t *testing.T) {
 		primary, replica, sentinels := startSentinels(t)
