@@ -56,8 +56,9 @@ func anyHolder(t *rapid.T) holdfast.Holder {
 		Age:     anyMillis(0, holdfast.MaxExp).Draw(t, "age"),
 		Note:    anyText.Draw(t, "note"),
 	}
-	if due := anyMillis(-holdfast.MaxExp, holdfast.MaxExp).Draw(t, "due"); due != 0 {
-		h.Heard, h.Due = anyMillis(0, holdfast.MaxExp).Draw(t, "heard"), due
+	h.Heard = anyMillis(0, holdfast.MaxExp).Draw(t, "heard")
+	if rapid.Bool().Draw(t, "has a schedule") {
+		h.Due = anyMillis(-holdfast.MaxExp, holdfast.MaxExp).Draw(t, "due")
 	}
 	return h
 }

@@ -36,3 +36,17 @@ func TestDeadOwnerMissesItsSignOfLife(t *testing.T) {
 		want(220*time.Second, -40*time.Second)
 	})
 }
+
+func TestRedisClientIsNeverOverdue(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := newFixture(t)
+		if _, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "team/redis-client/a", Keys: holdfast.Keys("k"), Exp: 30 * time.Second}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(25 * time.Second)
+		lock, err := s.Get(t.Context(), "k")
+		if err != nil || len(lock.Holders) != 1 || lock.Holders[0].Heard != 25*time.Second || lock.Holders[0].Due != 0 {
+			t.Errorf("got %+v, %v, want an owner that last renewed 25s ago, with no due time", lock.Holders, err)
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 )
 
 // A Redis key is an arbitrary byte string in one of several databases, whereas a Holdfast key is
@@ -107,7 +108,7 @@ func valueOf(note string) string {
 //
 // The distinction matters for two reasons. The note of an HTTP lock is not a Redis value, and a
 // Redis client must not release an HTTP lock by accident.
-const uidMark = "redis-client/"
+const uidMark = storeapi.RedisOwnerMark
 
 func takenByRedisClient(uid string) bool { return strings.Contains(uid, uidMark) }
 

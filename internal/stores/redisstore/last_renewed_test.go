@@ -34,3 +34,12 @@ func TestOwnersAreHeardOf(t *testing.T) {
 		t.Errorf("heard of %v ago, want less than %v: the owner has extended its hold", since, time.Since(before))
 	}
 }
+
+func TestRedisClientIsNeverOverdue(t *testing.T) {
+	s := openOver(t, redistest.Start(t).URL())
+	lock(t, s, "redis-client/a", "x", time.Hour)
+	state, err := s.Get(t.Context(), "x")
+	if err != nil || len(state.Holders) != 1 || state.Holders[0].Due != 0 {
+		t.Errorf("got %+v, %v, want one holder with no due time", state, err)
+	}
+}

@@ -50,7 +50,8 @@ func TestForceDialogSaysWhenTheLockWasLastRenewed(t *testing.T) {
 		`"held":900000,"heard":12000,"due":88000`:   "Last renewed 12 s ago. A healthy owner will renew by ",
 		`"held":900000,"heard":140000,"due":-40000`: "Last renewed 2 min 20 s ago; 40 s overdue. The owner has probably crashed or lost its connection. Check process 4711 on web-1.",
 		`"held":140000,"heard":140000,"due":-40000`: "The owner has crashed or does not renew its locks. Check process 4711 on web-1.",
-		`"held":900000`: "Held for 15 min",
+		`"held":900000,"heard":12000`:               "Last renewed 12 s ago.", // a Redis client
+		`"held":900000`:                             "Held for 15 min",
 	} {
 		s := serve(t, func(next http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -58,11 +59,11 @@ func TestForceDialogSaysWhenTheLockWasLastRenewed(t *testing.T) {
 					next.ServeHTTP(w, r)
 					return
 				}
-				fmt.Fprintf(w, `{"locks":[{"key":"k","holders":[{"uid":"web-1/4711/x","version":2,"mode":"exclusive","exp":160000,%s}],"waiters":[]}]}`, facts)
+				fmt.Fprintf(w, `{"locks":[{"key":"k","holders":[{"uid":"web-1/4711/MFRGGZDFMZTWQ2LK","version":2,"mode":"exclusive","exp":160000,%s}],"waiters":[]}]}`, facts)
 			})
 		})
 		p := s.browse(desktop).waitLive()
-		p.wantHolder("k", "web-1/4711/x")
+		p.wantHolder("k", "web-1/4711/MFRGGZDFMZTWQ2LK")
 		p.want(row("k")+`.innerText.includes("overdue")`, fmt.Sprint(strings.Contains(facts, `"due":-`)))
 		p.expand("k")
 		p.want(row("k")+`.innerText.includes("no renewal for 2 min 20 s")`, fmt.Sprint(strings.Contains(facts, `"due":-`)))

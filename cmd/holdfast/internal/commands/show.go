@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"holdfast"
@@ -76,15 +77,28 @@ func explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock)
 	for _, h := range lock.Holders {
 		if lateBy(h) > 0 {
 			say("%s", describeOverdue(h))
-		} else if h.Due != 0 && h.Heard < h.Held && len(lock.Holders) == 1 {
-			say("%q has held the lock for %s, and last renewed it %s ago", h.UID, output.Rounded(h.Held), output.Rounded(h.Heard))
+		} else if (h.Heard != 0 || h.Due != 0) && h.Heard < h.Held && len(lock.Holders) == 1 {
+			say("%s", describeRenewal(h))
 		}
 	}
 	return explained
 }
 
-// describeOverdue returns the likely reason why the holder h has missed a renewal.
+// describeRenewal says how long the holder h has had its lock, and when it last renewed the lock.
+func describeRenewal(h holdfast.Holder) string {
+	return fmt.Sprintf("%q has held the lock for %s, and last renewed it %s ago", h.UID, output.Rounded(h.SinceGrant()), output.Rounded(h.Heard))
+}
+
+// generatedUID matches the end of HOST/PID/RANDOM, the form of the uids that "holdfast run" and the
+// client libraries generate. Only these owners are known to renew three times per TTL.
+var generatedUID = regexp.MustCompile(`/\d+/[\w-]{16,}$`)
+
+// describeOverdue returns the likely reason why the holder h has missed a renewal. If the
+// holder's renewal schedule is unknown, it only states the time of the last renewal.
 func describeOverdue(h holdfast.Holder) string {
+	if !generatedUID.MatchString(h.UID) {
+		return fmt.Sprintf("%q last acquired or renewed the lock %s ago", h.UID, output.Rounded(h.Heard))
+	}
 	why := "has probably crashed or is disconnected"
 	if h.Heard == h.Held {
 		why = "has crashed, or does not renew its locks"

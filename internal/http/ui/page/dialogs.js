@@ -74,10 +74,12 @@ function drawFacts(lock) {
 
 /** Explains what the time of the last renewal suggests about an owner. */
 function signOfLife({ uid, held, heard, due }) {
-  if (due === undefined) return ""; // a server over Redis, or an earlier one
-  const [, host, process] = /([^/]+)\/(\d+)\/[^/]+$/.exec(uid) ?? [];
-  const where = host ? ` Check process ${process} on ${visible(host)}.` : "";
+  if (heard === undefined) return "";
+  // Only the clients that generate a uid of the form HOST/PID/RANDOM have a known renewal schedule.
+  const [, host, process] = /([^/]+)\/(\d+)\/[\w-]{16,}$/.exec(uid) ?? [];
   const last = heard < held ? `Last renewed ${duration(heard)} ago` : `No renewal for ${duration(heard)}`;
+  if (due === undefined || !host) return `${last}.`;
+  const where = ` Check process ${process} on ${visible(host)}.`;
   if (due > -LATE) return `${last}. A healthy owner will renew by ${moment(Date.now() + Math.max(due, LATE))}, so consider waiting until then.`;
   return `${last}; ${duration(-due)} overdue. ${heard < held ? "The owner has probably crashed or lost its connection" : "The owner has crashed or does not renew its locks"}.${where}`;
 }

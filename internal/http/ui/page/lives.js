@@ -23,7 +23,7 @@ export function show(element, { version, exp, held, age = held, heard, due }, { 
   if (known?.version !== version) element.querySelector(".since").title = `since ${moment(Date.now() - age)}`;
   const ends = Math.abs(received + exp - known?.ends) < SLACK ? known.ends : received + exp;
   const life = { version, ends, life: exp + (heard ?? held), since: received - age, isDone, isBrief };
-  if (due !== undefined && !isDone) Object.assign(life, { heard: received - heard, isRenewed: heard < held, isLate: due <= -LATE });
+  if (heard !== undefined && !isDone) Object.assign(life, { heard: received - heard, isRenewed: heard < held, isLate: due <= -LATE });
   running.set(element, life);
   tick(element, life, performance.now());
 }
