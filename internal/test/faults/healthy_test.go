@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
 	"time"
 
+	"holdfast/client"
 	"holdfast/internal/test/netns"
 )
 
@@ -20,7 +21,6 @@ func staysUneventful(s *testbed) {
 	s.must(os.Link(s.ca(), filepath.Join(s.d.Dir, "ca.pem")))
 	checkAlerts := startPrometheus(s.t, s.d.Dir, s.ops, manualFile(s.t, "high-availability.md", "prometheus.yml"), len(s.nodes))
 
-	// The clients on the first machine keep their connections. Those on the second come and go.
 	var steady []*agent
 	for _, via := range []*netns.Host{s.leader, s.follower, s.balancer} {
 		steady = append(steady, s.agents(s.clients[0], via)...)
@@ -30,22 +30,15 @@ func staysUneventful(s *testbed) {
 	checkQueue, checkWatchers := s.queue(steady), s.watch(steady)
 	checkLogs, term := s.followLogs(), s.term()
 
-	calls := 0
-	load := func(duration time.Duration) {
-		for began := time.Now(); time.Since(began) < duration && !s.t.Failed(); time.Sleep(time.Second) {
-			calls++
-			s.lockAndUnlock(busy, fmt.Sprint("load/", calls))
-		}
+	checkPeers, streams := s.followPeerConnections(), s.endedStreams()
+	began := time.Now()
+	for n := 0; time.Since(began) < healthyTime && !s.t.Failed(); n++ {
+		s.lockAndUnlock(busy, fmt.Sprint("load/", n))
+		time.Sleep(time.Second)
+		checkPeers()
 	}
-	const warmUp = 20 * time.Second // some connections open only for the first renewal or ping
-	load(warmUp)
-	before := s.connections()
-	load(healthyTime - warmUp)
-	after := s.connections()
-	for _, connection := range before {
-		if !slices.Contains(after, connection) {
-			s.t.Errorf("this connection has closed: %s", connection)
-		}
+	if got := s.endedStreams(); got != streams {
+		s.t.Errorf("a client's connection has ended; got:\n%swant:\n%s", got, streams)
 	}
 
 	checkWatchers()
@@ -69,15 +62,52 @@ func (s *testbed) term() uint64 {
 	return cluster.Term
 }
 
-// connections lists the TCP connections between the nodes, and those of the first client machine.
-func (s *testbed) connections() []string {
-	table := s.output(s.clients[0], "ss", "-Htnp", "state", "established")
-	for _, node := range s.nodes {
-		table += s.output(node, "ss", "-Htnp", "state", "established", "dport", "7000")
+var streamCount = regexp.MustCompile(`holdfast_request_duration_seconds_count\{operation="(events|stream)".*`)
+
+// endedStreams returns the metrics that count each node's finished WebSockets and event streams.
+func (s *testbed) endedStreams() string {
+	var counts strings.Builder
+	for _, server := range s.d.Servers {
+		via, err := client.New(server)
+		s.must(err)
+		var metrics strings.Builder
+		err = via.Metrics(s.t.Context(), &metrics)
+		via.Close()
+		s.must(err)
+		fmt.Fprintln(&counts, s.d.process(server).Name, streamCount.FindAllString(metrics.String(), -1))
 	}
-	var connections []string
-	for row := range strings.Lines(table) {
-		connections = append(connections, strings.Join(strings.Fields(row)[2:], " ")) // without the queue lengths
+	return counts.String()
+}
+
+// followPeerConnections returns a function that checks that no connection between nodes has closed
+// since its previous call. Unused connections are exempt, because pools close them after a minute.
+func (s *testbed) followPeerConnections() (check func()) {
+	const unused = 45 * time.Second
+	before := s.peerConnections()
+	return func() {
+		after := s.peerConnections()
+		for connection, idle := range before {
+			if _, open := after[connection]; !open && idle < unused {
+				s.t.Errorf("the connection %s closed while it was in use", connection)
+			}
+		}
+		before = after
+	}
+}
+
+// peerConnections returns for how long each connection between nodes has received no data.
+func (s *testbed) peerConnections() map[string]time.Duration {
+	connections := map[string]time.Duration{}
+	for _, node := range s.nodes {
+		for row := range strings.Lines(s.output(node, "ss", "-HOtni", "state", "established", "dport", "7000")) {
+			var millis int // ss omits a zero
+			if _, value, found := strings.Cut(row, " lastrcv:"); found {
+				_, err := fmt.Sscan(value, &millis)
+				s.must(err)
+			}
+			fields := strings.Fields(row)
+			connections[fields[2]+" to "+fields[3]] = time.Duration(millis) * time.Millisecond
+		}
 	}
 	return connections
 }
