@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,6 +27,8 @@ func staysUneventful(s *testbed) {
 		steady = append(steady, s.agents(s.clients[0], via)...)
 	}
 	busy := append(s.agents(s.clients[1], s.balancer), s.redisAgent(s.clients[1]))
+	// Each holdfast run closes its WebSocket when it exits, which would look like a broken connection.
+	busy = slices.DeleteFunc(busy, func(a *agent) bool { return strings.HasPrefix(a.Name, "cli") })
 	checkOwners := s.own(append([]*agent{s.redisAgent(s.clients[0])}, steady...))
 	checkQueue, checkWatchers := s.queue(steady), s.watch(steady)
 	checkLogs, term := s.followLogs(), s.term()
