@@ -109,7 +109,8 @@ func newTestbed(t *testing.T, program string) *testbed {
 	nodes := s.nodesFrom(s.leader)
 	s.follower, s.survivor = nodes[1], nodes[2]
 	var err error
-	s.operator, err = client.Options{Patience: patience}.New(s.d.url(s.server(s.survivor)))
+	// A WebSocket would close when it is idle, which would look like a broken connection.
+	s.operator, err = client.Options{Patience: patience, Plain: true}.New(s.d.url(s.server(s.survivor)))
 	s.must(err)
 	t.Cleanup(s.operator.Close)
 	t.Logf("the leader is %s", s.leader.Name)
