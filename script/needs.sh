@@ -56,6 +56,8 @@ look() {
 	need "ruby ruby-redis" ruby -e 'require "redis"'
 	need redis-server command -v redis-server # the Redis store; redis-cli comes with it
 	need strace command -v strace # injecting disk faults
+	need iproute2 sh -c 'PATH=$PATH:/usr/sbin command -v ip' # hosts in network namespaces
+	need nftables sh -c 'PATH=$PATH:/usr/sbin command -v nft' # dropping packets between those hosts
 	need postgresql postgres_server # fencing with SQL
 	need mariadb-server command -v mariadb-install-db # fencing with SQL
 	need nginx sh -c 'PATH=$PATH:/usr/sbin command -v nginx' # clients behind a proxy

@@ -12,5 +12,6 @@ CGO_ENABLED=1 go test -race -count=1 -vet=off -timeout 30m -parallel 4 \
 	./internal/stores/raftstore ./cmd/holdfast ./internal/test/faults ./internal/stores/redisstore ./... || status=1
 
 # These run after the Go tests and not beside them, so that neither starves the other on two cores.
-make --no-print-directory --keep-going test-clients test-modules || status=1
+# test-production uses the TypeScript client that test-clients compiles.
+make --no-print-directory --keep-going test-clients test-modules test-production || status=1
 exit "$status"
