@@ -50,7 +50,8 @@ the unlock (retry.go).
 If a server dies after Redis has granted a request but before it has responded to the client, the
 hold remains until it expires. Redis cannot tell whether the response was sent, and other servers
 must not end a hold that its owner may know about. Claiming every grant, as is done after a wait,
-would cost another round trip and only move the problem.
+would cost another round trip and only move the problem. Likewise, an upgrade that the owner sent
+more than once before the crash stays exclusive until it expires.
 
 # Failover
 
@@ -61,6 +62,18 @@ process for which it was loaded (term.go).
 
 The servers replay their changes in any order. Versions order the grants, and a number from the same
 counter orders the transactions that change a value or a TTL (lua/term.lua).
+
+The pause for the replay starts when the first server reaches the new primary. It lasts at least 1.8
+seconds, so that servers that the primary does not know about have time to connect. For a server with
+a recent heartbeat, it lasts until 3 seconds after the last replayed change.
+
+A replay never ends a hold early, but it can leave one in place until it expires:
+
+  - One server replays a grant, and the server that handled the unlock does not replay the unlock.
+    Either that server has stopped, or newer changes have pushed the unlock out of its log, or the
+    granting server lost contact with the old primary at least 20 seconds before the others did.
+  - One server replays a renewal, which restores a TTL that was shortened through another server.
+  - A client retries a lock request just before the failover, and then withdraws the request.
 
 # Time
 
