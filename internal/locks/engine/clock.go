@@ -13,9 +13,9 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
-// holdBatch is the maximum number of holds that one command expires, force-releases or extends.
-// Other requests run between batches, so an owner with thousands of holds does not stall them. The
-// limit does not apply to holds that a client lists individually.
+// holdBatch is the maximum number of holds that one command expires, force-releases, extends or
+// checkpoints. Other requests run between batches, so an owner with thousands of holds does not
+// stall them. The limit does not apply to holds that a client lists individually.
 const holdBatch = 256
 
 // cancelBatch is the maximum number of unclaimed positions that are cancelled concurrently.

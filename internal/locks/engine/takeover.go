@@ -11,9 +11,9 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// StartClock starts the lease clock in this process and gives every hold its full TTL. The caller
-// must then call RunClock. Locks can be granted immediately, because existing holds are added to
-// the clock in the background.
+// StartClock starts the lease clock in this process and gives every hold its full TTL, or the
+// remaining time in its checkpoint. The caller must then call RunClock. Locks can be granted
+// immediately, because existing holds are added to the clock in the background.
 func (e *Engine) StartClock() {
 	e.feed.Reset()
 	e.mu.Lock()
@@ -30,7 +30,7 @@ func (e *Engine) startClock() (inherit func()) {
 	version := e.table.Version()
 	e.inherited.version, e.inherited.position = version, e.table.LastPosition()
 	clock := lease.NewLeader(func(key, uid string) *holdfast.Hold {
-		return e.table.HoldAtVersion(uid, key, version)
+		return e.table.InheritedHold(uid, key, version)
 	})
 	clock.OnEnd = func(held time.Duration) { e.counts.Held.Add(int64(held)) }
 	e.clock, e.formerClock, e.wakeAt = clock, nil, time.Time{}
@@ -52,7 +52,7 @@ func (e *Engine) inheritHolds(clock *lease.Clock, s *table.Snapshot) {
 	}
 	start := time.Now()
 	holds := make([]timed, 0, s.Holds())
-	s.EachHold(func(h *holdfast.Hold) { holds = append(holds, timed{h.Exp, h}) })
+	s.EachInherited(func(h *holdfast.Hold, exp time.Duration) { holds = append(holds, timed{exp, h}) })
 	slices.SortFunc(holds, func(a, b timed) int { return cmp.Compare(a.exp, b.exp) })
 	for part := range slices.Chunk(holds, inheritBatch) {
 		var took time.Duration

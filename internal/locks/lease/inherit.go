@@ -6,7 +6,7 @@ import (
 	"holdfast"
 )
 
-// NewLeader returns the clock for a new leader. Every hold in the table restarts its full TTL now,
+// NewLeader returns the clock for a new leader. Every hold in the table lasts for its Exp from now,
 // and is presumed to have been delivered by an earlier leader.
 //
 // NewLeader takes constant time, because the clock creates each lease only when it is first needed.

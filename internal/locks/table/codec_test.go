@@ -32,6 +32,7 @@ func everyCommand() []*Command {
 		{Op: Force, Key: "a/b", Reason: "stuck"},
 		{Op: RaiseVersion, Floor: holdfast.VersionEnd - 1},
 		{Op: RaiseLevel, Level: KnownLevel},
+		{Op: Checkpoint, AsOf: 7, Remaining: []RemainingTTL{{OwnedToken{"u", tokens[0]}, time.Hour}, {OwnedToken{"v", tokens[1]}, time.Second}}},
 		{Op: Shorten, UID: "u", Tokens: tokens, Exp: time.Millisecond},
 		{Op: Transact, UID: "u", Limits: Limits{Holds: 3}, Changes: []Change{
 			{Token: holdfast.Token{Key: "free"}, NewNote: "new", Exp: holdfast.MaxExp}, {Token: holdfast.Token{Key: "☂"}},
@@ -50,7 +51,7 @@ func TestReadCommandReturnsWhatAppendCommandWrote(t *testing.T) {
 }
 
 func TestReadCommandRejectsUnknownOp(t *testing.T) {
-	for _, op := range []Op{0, Transact + 1} {
+	for _, op := range []Op{0, Checkpoint + 1} {
 		if _, err := ReadCommand(AppendCommand(nil, &Command{Op: op, UID: "u"})); err == nil {
 			t.Errorf("op %d was read", op)
 		}

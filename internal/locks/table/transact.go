@@ -109,6 +109,9 @@ func newHoldAsks(cmd *Command) (asks []holdfast.Ask) {
 func (t *Table) renewHold(h *hold, c *Change) {
 	renewed := *h
 	renewed.renewedIndex, renewed.Note, renewed.Exp = t.applied, cmp.Or(c.NewNote, h.Note), cmp.Or(c.Exp, h.Exp)
+	if c.Exp != 0 {
+		renewed.checkpoint = checkpoint{}
+	}
 	t.putHold(&renewed)
 	t.emitHold(holdfast.EventExtended, &renewed, max(c.Exp, time.Millisecond), "")
 }

@@ -20,7 +20,7 @@ func (s *Store) encode(b *pendingEntry) []byte {
 	entry := disk.NewEntry(s.disk.Process, b.number, size)
 	// To save space, only the entry's first command stores Time and ClockSteps. The other commands
 	// get the same values when the entry is applied.
-	at, set := b.startedAt.UnixMilli(), b.clockSet
+	at, set := b.wallTime.UnixMilli(), b.clockSet
 	if b.floor != 0 {
 		entry.Add(&table.Command{Op: table.RaiseVersion, Floor: b.floor, Time: at, ClockSteps: set})
 		at, set = 0, 0
@@ -96,7 +96,7 @@ func appendTime(entry *raft.Log) int64 {
 // unknown outcome, and their clients must retry at the new leader.
 func (m stateMachine) applyOwn(b *pendingEntry, entry *raft.Log) {
 	leads := m.s.raft.State() == raft.Leader
-	now := b.startedAt.UnixMilli()
+	now := b.wallTime.UnixMilli()
 	m.s.versions.applied(entry, b.floor)
 	if b.floor != 0 {
 		m.s.engine.ApplyReplicated(&table.Command{

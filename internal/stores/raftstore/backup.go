@@ -99,7 +99,7 @@ func (s *Store) replay() error {
 // Restore creates a single-node data directory from a backup.
 //
 // Fencing tokens continue above any that the original service can have issued since the backup;
-// see restoredVersion. Every hold starts a full TTL when the store is opened.
+// see restoredVersion. When the store is opened, the TTLs continue as they do after a restart.
 func Restore(ctx context.Context, backup io.Reader, options Options) error {
 	t, err := table.ReadSnapshot(backup)
 	if err != nil {

@@ -78,6 +78,7 @@ func (s *Store) takeOver() (stop func()) {
 			grace = 10 * time.Millisecond // drop the waiters quickly, before any is granted a lock
 		}
 		done.Go(func() { cancelUnclaimed(ctx, replicatedLog{s}, grace) })
+		done.Go(func() { s.engine.RunCheckpoints(ctx, replicatedLog{s}, s.options.Checkpoints) })
 		s.engine.RunClock(ctx, replicatedLog{s})
 	})
 	return func() {

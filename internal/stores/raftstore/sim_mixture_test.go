@@ -62,6 +62,7 @@ func faultsNamed(names ...string) []simFault {
 // prepare changes a world before its nodes start.
 func (m *mixture) prepare(w *world) {
 	w.mixture = m
+	w.checkpoints.Speedup = simSpeedup
 	w.snapshotEvery = m.snapshotEvery
 	w.network.Timeout, w.network.FailFast = m.timeout, m.refusesUnreachable
 	if m.stalls.odds > 0 {

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast"
+	"holdfast/internal/locks/engine"
 	"holdfast/internal/stores/raftstore/disk"
 	"holdfast/internal/stores/raftstore/peers"
 	"holdfast/internal/stores/raftstore/raftfix"
@@ -44,6 +45,7 @@ type world struct {
 	snapshotEvery uint64 // entries
 	upgrading     bool   // see beginUpgrade
 	logger        *slog.Logger
+	checkpoints   engine.CheckpointOptions
 
 	stalls    atomic.Pointer[stalls]                         // of raft's goroutines; nil for none
 	afterRead atomic.Pointer[func(n *simNode, index uint64)] // called when raft has read an entry of its log; nil for nothing
@@ -81,6 +83,8 @@ type simNode struct {
 
 	changing bool // see setChanging
 	refused  bool // see setRefused
+
+	wallOffset atomic.Int64 // how far the node's wall clock is ahead, as a time.Duration
 
 	isOfLevel0 bool // see Options; set while the node is down
 }
@@ -188,6 +192,7 @@ func (n *simNode) start() {
 	options := Options{
 		Dir: n.dir, Logger: n.world.logger, Timeout: simPatience, GracePeriod: simKeep, SnapshotEvery: n.world.snapshotEvery,
 		openStorage: storage(n.disk), wrapRaft: around.wrap, reportLevel0: n.isOfLevel0, allowLevel0Peers: true,
+		Checkpoints: n.world.checkpoints, wallOffset: func() time.Duration { return time.Duration(n.wallOffset.Load()) },
 		HistoryBytes: -1, // its file is not on the simulated disk, so a crashed process would still write it
 	}
 	if n.world.spare != nil {

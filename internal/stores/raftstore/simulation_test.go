@@ -145,6 +145,10 @@ func (w *world) run(long time.Duration) []lincheck.Op {
 		cancel()
 	}()
 	w.stopping.Go(func() { w.needLevel(ctx) })
+	w.stopping.Go(func() { w.stepWallClocks(ctx) })
+	for owner := range longOwners {
+		w.stopping.Go(func() { w.holdLongLocks(ctx, owner) })
+	}
 	work.Run(ctx, record, &lincheck.Register{}, w.client)
 	settled, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

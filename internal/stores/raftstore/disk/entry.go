@@ -52,6 +52,9 @@ func EstimateSize(cmd *table.Command) int {
 		c := &cmd.Changes[i]
 		size += commandOverhead + len(c.UID) + len(c.Token.Key) + len(c.Note) + len(c.NewNote)
 	}
+	for i := range cmd.Remaining {
+		size += commandOverhead + len(cmd.Remaining[i].UID) + len(cmd.Remaining[i].Key)
+	}
 	return size
 }
 
