@@ -85,7 +85,7 @@ type Restore struct {
 
 func (Restore) Help() string {
 	return `Creates the data directory for a single server. Every lock in the backup is held again,
-with its full TTL. Changes made after the backup are lost. New fencing tokens are higher
+as after a restart. Changes made after the backup are lost. New fencing tokens are higher
 than those of the original service, so protected resources still reject stale owners.
 
 Before you start the restored server, leave the original service stopped for the longest
