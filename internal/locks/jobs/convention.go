@@ -33,9 +33,6 @@ const (
 // This package recognizes such a hold by its TTL and ignores it.
 const NoteTTL = time.Millisecond
 
-// NoteTimeout limits how long a run waits for the server to record its outcome.
-const NoteTimeout = time.Second
-
 // RunUID returns the owner ID for a job run. It inserts "once-" before the last segment of a
 // generated uid, so "host/42/abc" becomes "host/42/once-abc". If the result would exceed
 // [holdfast.MaxUID], it returns uid unchanged.
