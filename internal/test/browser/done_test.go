@@ -1,6 +1,7 @@
 package browser
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
@@ -15,6 +16,7 @@ func TestJobThatIsDone(t *testing.T) {
 	s.lock("now", "", "report/2")
 	s.lock(by, "failed with status 3: nightly", "report/3")()
 	p := s.browse(desktop).waitLive()
+	p.js(`document.getElementById("done").click()`)
 	p.wantHolder("report/1/done", by)
 	p.wantText(row("report/1/done")+`.querySelector(".mode").textContent`, "job done")
 	p.wantText(row("report/1/done")+`.querySelector(".tag").textContent`, "done")
@@ -40,4 +42,28 @@ func TestJobThatIsDone(t *testing.T) {
 	p.wantShown("key-state", "exclusive")
 	p.js(`document.getElementById("key-release").click()`)
 	p.wantShown("force", "two processes may act at the same time")
+}
+
+func TestDoneMarkersAreHiddenUntilRequested(t *testing.T) {
+	t.Parallel()
+	s := serve(t)
+	for i := range 60 { // more than a page
+		s.lock("batch", "", fmt.Sprintf("a-job-with-a-name-that-is-too-long-for-the-column-%02d/2026-03-01/done", i))
+	}
+	s.lock("web", "", "order/1")
+	p := s.browse(laptop).waitLive()
+	p.wantText(rowKeys, "order/1")
+	p.wantShown("done-label", "Done markers (60)")
+
+	p.js(`document.getElementById("done").click()`)
+	p.wantText(`location.hash`, "#done=true")
+	p.wantShown("range", "1 to 50")
+	p.wantText(`document.querySelector("#rows .head").nextSibling.data`, "2026-03-01")
+	p.want(`((link) => link.scrollWidth <= link.clientWidth)(document.querySelector("#rows .open"))`, "true")
+
+	p.js(`location.hash = "#sort=problems"`)
+	p.wantText(rowKeys, "order/1")
+	p.js(`location.hash = "#search=column-07"`)
+	p.wantShown("empty", "only done markers")
+	p.wantShown("done-label", "Done markers (1)")
 }

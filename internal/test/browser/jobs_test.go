@@ -173,7 +173,8 @@ func TestHistoryAndEventsShowTheOutcomeOfRuns(t *testing.T) {
 	p.js(`document.getElementById("nav-jobs").click()`)
 	p.wantJob("billing", "failed with status 3", "web-4")
 	p.js(jobRow("billing") + `.querySelector("a").click()`)
-	p.wantShown("past", "and failed with ValueError\nNote: nightly", "and succeeded", "skipped the job: it was already done\nNote: nightly", "and failed with status 3")
+	p.wantShown("past", "failed with ValueError\nNote: nightly", "succeeded", "skipped\nNote: nightly", "failed with status 3")
+	p.want(`[...document.querySelectorAll("#past-rows tr")].map((row) => row.offsetHeight < 36).join()`, `"true,true,true,true,true"`) // one line each
 	p.want(contrast, `""`)
 }
 

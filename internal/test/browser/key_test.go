@@ -252,7 +252,7 @@ func TestPastOfAllKeys(t *testing.T) {
 	p.js(`const field = document.getElementById("all-at"); field.value = "5h"; field.dispatchEvent(new Event("change"))`)
 	p.wantText(`document.getElementById("key-name").textContent`, "All keys")
 	p.js(`location.replace("#at=` + at + `")`)
-	p.wantShown("past", "deploy/a: web-117 held it", "deploy/b: web-118 held it")
+	p.wantShown("past", "deploy/a\nweb-117", "deploy/b\nweb-118")
 	p.want(contrast, `""`)
 	p.want(`document.getElementById("key-queue").checkVisibility()`, "false")
 	p.js(`[...document.querySelectorAll("#past .key")].find((key) => key.textContent === "deploy/a").click()`)

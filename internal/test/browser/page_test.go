@@ -412,7 +412,7 @@ func TestEverythingWorksByKeyboard(t *testing.T) {
 		// The focus is visible.
 		p.want(`document.activeElement === document.body || getComputedStyle(document.activeElement).outlineStyle !== "none"`, "true")
 	}
-	want := `"Skip to content" "nav-locks" "nav-jobs" "nav-history" "API" "metrics" "search" "sort" "waited" ` +
+	want := `"Skip to content" "nav-locks" "nav-jobs" "nav-history" "API" "metrics" "search" "sort" "waited" "done" ` +
 		`"k1" "a" "Release k1 by force" "Details of k1" "k2" "b" "Release k2 by force" "Details of k2"`
 	if got := strings.Join(order, " "); !strings.HasPrefix(got, want) {
 		t.Errorf("focused in this order %s\nwant                  %s", got, want)

@@ -76,6 +76,7 @@ func TestContendedAndOverdueLocksComeFirst(t *testing.T) {
 	s.enqueue("w1", "", "d-contended")
 	s.enqueue("w2", "", "e-both")
 	p := s.browse(desktop).waitLive()
+	p.js(`document.getElementById("done").click()`)
 	p.wantText(rowKeys, "e-both d-contended c-overdue b-healthy a/done")
 	p.wantText(`[...document.querySelectorAll("#rows .ttl .heard")].map((e) => e.textContent).join()`, "overdue,,overdue,,")
 	p.want(contrast, `""`)
@@ -86,7 +87,7 @@ func TestContendedAndOverdueLocksComeFirst(t *testing.T) {
 	p.wantText(rowKeys, "e-both b-healthy d-contended c-overdue a/done")
 	p.wantText(`document.activeElement.ariaLabel`, "Release b-healthy by force")
 
-	p.js(`location.hash = "sort=key"`)
+	p.js(`location.hash = "sort=key&done=true"`)
 	p.wantText(rowKeys, "a/done b-healthy c-overdue d-contended e-both")
 }
 

@@ -1,7 +1,7 @@
 // The part of the address after its #. It says what is shown, so that it can be bookmarked and sent: a view with its filter, or one
 // key.
 
-const list = ["search", "prefix", "uid", "sort", "waited"]; // the fields of a filter; waited is "true" or ""
+const list = ["search", "prefix", "uid", "sort", "waited", "done"]; // the fields of a filter; waited and done are "true" or ""
 const all = [...list, "key", "at", "view"]; // view is "jobs", "history" or "";
 
 /** Returns all fields of the address; those that it does not have are "". */

@@ -9,8 +9,9 @@ import { coalesced, hasToken, list } from "./ask.js";
 import { $, h, reconcile, say } from "./dom.js";
 import * as earlier from "./earlier.js";
 import { compare, number } from "./format.js";
-import { visible } from "./names.js";
+import { jobOf, visible } from "./names.js";
 import { hasOverdueOwner, problemsFirst } from "./order.js";
+import { pageByKey, sortedPage } from "./paging.js";
 import { offer } from "./process.js";
 import { MOST, makeRow, renewRow, updateRow } from "./row.js";
 import { SteadyOrder } from "./steady.js";
@@ -19,11 +20,10 @@ const isNarrowerThan = (px) => matchMedia(`(max-width: ${px}px)`).matches;
 const PAGE = isNarrowerThan(860) ? 10 : isNarrowerThan(1200) ? 20 : 50; // locks on a page: on a narrow screen, the panels are below them
 const EVERY = 400; // ms between two requests for the list
 const SCAN = { every: 2_000, share: 20 }; // ms between two requests for which the server reads all locks, at least this multiple of the time that one takes
-const ALL = 1_000; // locks that the server sorts at most
 
 let filter = {};
 let before = [""]; // for each page up to this one, the key after which it begins
-let page = { locks: [] };
+let page = { locks: [], markers: [] };
 let contended = []; // locks with waiters, on any page
 let overdue = []; // locks with an overdue owner, on any page
 let typing = 0; // a timer, while the address is not yet updated from the filter fields
@@ -47,8 +47,14 @@ const isSorted = () => filter.sort !== "" && filter.sort !== "key";
 /** Reports whether the page also shows the problems of later pages. */
 const showsProblems = () => filter.sort === "" && before.length === 1 && page.next !== undefined;
 
+/**
+ * Returns the query for the locks that match the filter. The server does not know the field done.
+ * @returns {object}
+ */
+const filterQuery = () => ({ ...filter, done: undefined, waiters: MOST });
+
 /** Fetches the list again. */
-export const refresh = coalesced(load, (took) => (filter.search || isSorted() ? afterScan(took) : EVERY));
+export const refresh = coalesced(load, (took) => (filter.search || isSorted() || page.readMore ? afterScan(took) : EVERY));
 const findContended = coalesced(loadContended, 1_000);
 const findOverdue = coalesced(loadOverdue, afterScan);
 
@@ -73,12 +79,12 @@ export function start({ onTrouble, onForce }) {
 function apply() {
   clearTimeout(typing);
   typing = 0;
-  location.hash = address.to({ ...filter, search: $("search").value, sort: $("sort").value, waited: $("waited").checked && "true" });
+  location.hash = address.to({ ...filter, search: $("search").value, sort: $("sort").value, waited: $("waited").checked && "true", done: $("done").checked && "true" });
 }
 
 /** Applies the filter in the fields of an address. */
-export function show({ search, prefix, uid, sort, waited }) {
-  const next = { search, prefix, uid, sort, waited: waited === "true" ? waited : "" };
+export function show({ search, prefix, uid, sort, waited, done }) {
+  const next = { search, prefix, uid, sort, waited: waited === "true" ? waited : "", done: done === "true" ? done : "" };
   if (JSON.stringify(next) === JSON.stringify(filter)) return refresh(); // back from a key to the same page
   filter = next;
   if (!typing) fillFields(); // otherwise the fields are newer than the address
@@ -100,6 +106,7 @@ function fillFields() {
   $("sort").value = filter.sort;
   if ($("sort").selectedIndex < 0) $("sort").value = "";
   $("waited").checked = filter.waited !== "";
+  $("done").checked = filter.done !== "";
 }
 
 /** Shows the parts of the filter that have no field, each as a link that removes it. */
@@ -118,9 +125,10 @@ function turn(pages) {
 async function load() {
   const pages = before;
   try {
-    const got = await (isSorted() ? sorted(pages.length) : list({ ...filter, limit: PAGE, waiters: MOST, after: pages.at(-1) }));
+    const options = { n: pages.length, after: pages.at(-1), size: PAGE, withMarkers: Boolean(filter.done) };
+    const got = await (isSorted() ? sortedPage : pageByKey)(filterQuery(), options);
     if (pages !== before) return refresh(true); // the page or the filter has changed in the meantime
-    if (got.locks.length === 0 && before.length > 1) return turn([""]);
+    if (got.locks.length === 0 && !got.next && before.length > 1) return turn([""]);
     const isNew = page.pages !== pages;
     const showedProblems = showsProblems();
     page = { ...got, pages };
@@ -144,7 +152,7 @@ async function find(query) {
   if (!showsProblems()) return undefined;
   const pages = before;
   // The request for the page itself reports errors. An older server rejects sort=problems.
-  const found = await list({ ...filter, ...query, limit: PAGE, waiters: MOST }).catch(() => undefined);
+  const found = await list({ ...filterQuery(), ...query, limit: PAGE }).catch(() => undefined);
   return pages === before ? found?.locks : undefined;
 }
 
@@ -168,19 +176,13 @@ function laterProblems() {
   return [...byKey.values()].filter(({ key }) => compare(key, page.next) > 0);
 }
 
-/** Returns the nth page of a sorted list. The server sends only its beginning. */
-async function sorted(n) {
-  const { locks } = await list({ ...filter, limit: Math.min(n * PAGE + 1, ALL), waiters: MOST });
-  return { locks: locks.slice((n - 1) * PAGE, n * PAGE), next: locks.length > n * PAGE ? "sorted" : undefined, isCut: locks.length === ALL };
-}
-
 /** Says whether the list must be fetched again because of an event. An extension is applied at once, without a request. */
 export function concerns(event) {
   if (event.type === "gap") return true;
   const row = $("rows").children_?.get(event.key);
   if (row) overdue = overdue.filter(({ key }) => key !== event.key); // the next scan may be far off
   if (event.type === "extended") return row !== undefined && !renewRow(row, event);
-  if (row) return true;
+  if (row || (jobOf(event.key) && page.markers.some(({ key }) => key === event.key))) return true;
   if (event.type !== "granted" && event.type !== "waiting") return false;
   if (!event.key.startsWith(filter.prefix) || (filter.uid && filter.uid !== event.uid)) return false;
   if (isSorted()) return true;
@@ -197,13 +199,16 @@ function draw() {
   reconcile($("rows"), locks, (lock) => lock.key, (lock) => makeRow(lock, handlers), (row, lock) => updateRow(row, lock, filter));
   if (focused && !$("rows").contains(document.activeElement)) focusRow(place);
   drawEmpty();
-  offer(filter.uid, page.locks);
-  earlier.show(filter, page.locks);
+  const held = [...page.locks, ...page.markers];
+  offer(filter.uid, held);
+  earlier.show(filter, held);
+  const markers = page.markers.length;
+  say($("done-label"), markers > 0 || page.countedAll ? `Done markers (${number(markers)}${page.countedAll ? "" : "+"})` : "Done markers");
   const first = (before.length - 1) * PAGE + 1;
   $("pager").hidden = before.length === 1 && !page.next;
   $("back").disabled = before.length === 1;
   $("next").disabled = !page.next;
-  say($("range"), `${number(first)} to ${number(first + page.locks.length - 1)}`);
+  say($("range"), page.locks.length === 0 ? "None" : `${number(first)} to ${number(first + page.locks.length - 1)}`);
   drawTotal();
 }
 
@@ -238,6 +243,10 @@ function drawEmpty() {
   const empty = $("empty");
   empty.hidden = page.locks.length > 0;
   if (empty.hidden) return empty.replaceChildren();
+  if (page.markers.length > 0) {
+    const text = page.isCut ? "The first locks in this order are all done markers. " : "There are only done markers on this page. ";
+    return empty.replaceChildren(text, h("a", { href: address.to({ ...filter, done: "true" }) }, "Show them"));
+  }
   if (filter.uid || filter.prefix) { // the user may have forgotten these
     const { uid, prefix, ...rest } = filter;
     return empty.replaceChildren("No matching locks. ", h("a", { href: address.to(rest) }, uid ? "Search all owners" : "Search all keys"));

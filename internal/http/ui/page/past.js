@@ -4,6 +4,7 @@ import { absence, command, entries, othersMayKnow, verdict } from "./answer.js";
 import { ask, coalesced, words } from "./ask.js";
 import { to } from "./address.js";
 import { $, h, mark, say, sayParts } from "./dom.js";
+import { entryRow } from "./entries.js";
 import { duration, endOf, moment, zone } from "./format.js";
 import { jobOf, owner, spelled, visible } from "./names.js";
 import { resultOf } from "./outcome.js";
@@ -77,7 +78,8 @@ export function show({ key, at, search, prefix, uid, view }) {
   $("past-filter").hidden = key !== "";
   if (next.key !== of.key || next.at !== of.at || changed.length > 0) {
     most = PART;
-    $("past").replaceChildren();
+    $("past-list").replaceChildren();
+    $("past-rows").replaceChildren();
     $("key-last").replaceChildren();
     say($("past-facts"), "");
     $("past-answer").hidden = true;
@@ -133,11 +135,10 @@ async function lacksKey({ key, time }, answer) {
 
 function draw(answer, now) {
   const until = of.time?.until;
-  const answered = entries(answer, until);
-  const list = answered.map(({ kind, of: entry }) => h("li", {}, ...write[kind](entry)));
-  if (!of.key) list.forEach((item, i) => nameKey(item, answered[i].of.key));
+  const list = entries(answer, until).map((item) => (of.key ? h("li", {}, ...write[item.kind](item.of)) : entryRow(item, of.at, period)));
+  const parent = $(of.key ? "past-list" : "past-rows");
   // What has not changed stays, so that it can be selected.
-  if (list.map((item) => item.textContent).join("\n") !== [...$("past").children].map((item) => item.textContent).join("\n")) $("past").replaceChildren(...list);
+  if (list.map((item) => item.textContent).join("\n") !== [...parent.children].map((item) => item.textContent).join("\n")) parent.replaceChildren(...list);
   $("past-more").hidden = !answer.next || most >= ALL;
   clearTimeout(over);
   if (until >= now) over = setTimeout(refresh, Math.min(until + 1 - now, LONGEST));
@@ -168,7 +169,7 @@ function trouble(answer) {
   return ["", undefined, "unlocked", "upgraded", "succeeded", "skipped"].includes(end) ? [] : [item];
 }
 
-const keyLink = (key, at) => h("a", { className: "key", translate: false, href: to({ key, at }) }, h("bdi", {}, visible(key)));
+const keyLink = (key) => h("a", { className: "key", translate: false, href: to({ key }) }, h("bdi", {}, visible(key)));
 
 const askOthers = () => h("span", { className: "fine" }, "Other servers may know more. To query all of them, replace A,B with their addresses: ",
   h("code", { translate: false }, ...spelled(command({ key: of.key, at: of.at, ...of.filter }))));
@@ -178,11 +179,6 @@ const ends = {
   undelivered: "then the grant was revoked because its client had disconnected", upgraded: "then upgraded to exclusive",
   unknown: "at most: the server did not see when it ended",
 };
-
-/** Puts a link to the key, at the same time, before an entry. A deadlock names its keys itself. */
-function nameKey(item, key) {
-  if (key) item.lastElementChild.prepend(keyLink(key, of.at), ": ");
-}
 
 const sentence = (words) => `${words[0].toUpperCase()}${words.slice(1)}.`;
 
@@ -225,15 +221,24 @@ const write = {
 
 /** Returns the children of an entry: its times, a sentence, and the texts of users, by their labels. */
 function entry(from, until, sentence, texts = {}, facts = "") {
-  // A click on a time shows who held the key in that minute, and who waited.
-  const clock = (time, words) => h("a", { href: to({ key: of.key, ...of.filter, at: minuteOf(new Date(time)) }) }, h("time", { dateTime: time }, words));
-  const end = until ? [" – ", clock(until, endOf(from, until))] : [];
   const written = Object.entries(texts).filter(([, text]) => text)
     .flatMap(([label, text]) => [" ", h("span", { className: "written" }, `${label}: `, h("bdi", { translate: false }, ...spelled(text)))]);
   return [
-    h("span", { className: "span" }, clock(from, moment(from)), ...end), " ",
+    period(from, until), " ",
     h("div", {}, ...sentence, ...written, ...facts ? [" ", h("span", { className: "more" }, facts)] : []),
   ];
+}
+
+/**
+ * Returns the times of an entry. A click on a time shows who held the key in that minute, and who waited.
+ * @param {string} from
+ * @param {string} [until]
+ * @returns {HTMLElement}
+ */
+function period(from, until) {
+  const clock = (time, words) => h("a", { href: to({ key: of.key, ...of.filter, at: minuteOf(new Date(time)) }) }, h("time", { dateTime: time }, words));
+  const end = until ? [" – ", clock(until, endOf(from, until))] : [];
+  return h("span", { className: "span" }, clock(from, moment(from)), ...end);
 }
 
 const name = (uid) => h("a", { className: "uid", translate: false, href: to({ uid }) }, owner(uid));

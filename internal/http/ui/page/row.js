@@ -5,7 +5,7 @@ import { queueLength } from "./ask.js";
 import { h, mark, reconcile, say } from "./dom.js";
 import { count, number } from "./format.js";
 import * as lives from "./lives.js";
-import { jobOf, keyName, visible } from "./names.js";
+import { fittedKey, jobOf, visible } from "./names.js";
 import { isOverdue } from "./order.js";
 import { modeOf, ownerLink, sayNote, showHolders, showWaiters } from "./owners.js";
 
@@ -29,7 +29,6 @@ import { modeOf, ownerLink, sayNote, showHolders, showWaiters } from "./owners.j
 
 /** The number of holders, and of waiters, that the details show. */
 export const MOST = 6;
-const LONG = 64; // characters of a key that are shown
 
 /**
  * Creates the row of a lock. Call updateRow to fill it.
@@ -68,18 +67,12 @@ export function makeRow({ key }, { onForce, onExpand }) {
 }
 
 /**
- * Returns the children of the element that shows a key. If the column is too narrow, CSS shortens
- * the head and keeps the last ten characters, which are often a date or an ID. A done mark has no
- * such tail, because its tag already says "done".
+ * Returns the children of the element that shows a key. The suffix of a done marker is hidden if
+ * space is short, because the row's tag already says "done".
  * @param {string} key
  * @returns {(Node | string)[]}
  */
-function keyParts(key) {
-  const [, head = key, tail = ""] = (!jobOf(key) && /^(.{5,}[!-~])([!-~]{10})$/su.exec(key)) || [];
-  const element = h("span", { className: "head" }, ...keyName(head, LONG));
-  element.style.setProperty("--tail", `${tail.length}ch`);
-  return [element, tail];
-}
+const keyParts = (key) => (jobOf(key) ? [...fittedKey(jobOf(key)), h("span", { className: "suffix" }, "/done")] : fittedKey(key));
 
 /**
  * Shows a lock in its row. The details open by themselves if the filter matched only there.
