@@ -11,11 +11,13 @@ COPY . .
 ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION -X holdfast/internal/locks/engine.builtAt=$(date +%s)" -o /out/holdfast ./cmd/holdfast \
  && mkdir -p /out/root && mkdir -m 0775 /out/root/data
+RUN mkdir /out/doc && cp LICENSE /out/doc && sh script/notices.sh >/out/doc/THIRD_PARTY_NOTICES
 
 FROM scratch
 # CA certificates for outgoing rediss:// and https:// connections.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /out/holdfast /holdfast
+COPY --from=build /out/doc/ /usr/share/doc/holdfast/
 # A new volume inherits the owner and mode of /data. OpenShift and "docker run --user" start the
 # server as an arbitrary user in group 0, so that group needs write access. The parent directory is
 # copied because COPY preserves the modes of a directory's contents, but not of the directory itself.

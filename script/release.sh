@@ -1,6 +1,6 @@
 #!/bin/sh
-# Builds a release into dist: an archive for each platform, and their checksums. The build is
-# reproducible.
+# Builds a release into dist: an archive for each platform, the client packages, and their
+# checksums. The build is reproducible.
 #
 #	script/release.sh VERSION LDFLAGS OS/ARCHITECTURE...
 set -eu
@@ -12,7 +12,7 @@ cd "$(dirname "$0")/.."
 time=${SOURCE_DATE_EPOCH-$(git log -1 --format=%ct 2>/dev/null || echo 0)}
 # Remove old archives and any directory left by an interrupted build, but keep the packages.
 mkdir -p dist
-rm -rf dist/holdfast-*/ dist/holdfast-*.tar.gz dist/SHA256SUMS
+rm -rf dist/holdfast-*/ dist/holdfast-*.tar.gz dist/holdfast_lock-*.whl dist/holdfast-client-*.tgz dist/SHA256SUMS
 archive=$PWD/dist/archive
 go build -o "$archive" ./script/archive
 
@@ -40,6 +40,7 @@ files() {
 			print "# The program in this directory, which must be the one for Linux."
 			print "FROM alpine:3 AS build"
 			print "COPY holdfast /out/holdfast"
+			print "COPY LICENSE THIRD_PARTY_NOTICES /out/doc/"
 			print "RUN mkdir -p /out/root && mkdir -m 0775 /out/root/data\n"
 		}
 		!building { sub(/ --build-arg VERSION=[^)]*\)/, ""); print }
@@ -56,13 +57,19 @@ for platform; do
 	CGO_ENABLED=0 GOOS=$os GOARCH=$arch \
 		go build ${TRIMPATH--trimpath} -buildvcs=false -ldflags "$ldflags" -o "dist/$name/$binary" ./cmd/holdfast
 	files "dist/$name"
+	GOOS=$os GOARCH=$arch sh script/notices.sh >"dist/$name/THIRD_PARTY_NOTICES"
 	"$archive" "dist/$name" "$binary" "$version" "$time"
 	rm -r "dist/${name:?}"
 done
 rm "$archive"
+SOURCE_DATE_EPOCH=$time sh script/release-clients.sh
 cd dist
+set -- holdfast-*.tar.gz
+for client in holdfast_lock-*.whl holdfast-client-*.tgz; do
+	[ ! -e "$client" ] || set -- "$@" "$client"
+done
 if command -v sha256sum >/dev/null; then
-	sha256sum holdfast-*.tar.gz >SHA256SUMS
+	sha256sum "$@" >SHA256SUMS
 else
-	shasum -a 256 holdfast-*.tar.gz >SHA256SUMS
+	shasum -a 256 "$@" >SHA256SUMS
 fi

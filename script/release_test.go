@@ -46,6 +46,26 @@ func TestReleaseTargetsCheckTheGoVersion(t *testing.T) {
 	}
 }
 
+func TestNoticesCoverTheLinkedModules(t *testing.T) {
+	needs.Integration(t)
+	out, err := exec.Command("sh", "notices.sh").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for text, want := range map[string]bool{
+		"The Go standard library":                 true,
+		"github.com/hashicorp/raft@":              true,
+		"Mozilla Public License":                  true,
+		"/NOTICE.txt":                             true,
+		"internal/github.com/golang/gddo/LICENSE": true,  // code that a module has copied
+		"pgregory.net/rapid":                      false, // only tests use it
+	} {
+		if got := strings.Contains(string(out), text); got != want {
+			t.Errorf("the notices contain %q: got %t, want %t", text, got, want)
+		}
+	}
+}
+
 func TestVulncheck(t *testing.T) {
 	needs.Long(t)
 	stopped := httptest.NewServer(http.NotFoundHandler())

@@ -124,6 +124,7 @@ func newShell(t *testing.T, path string) *shell {
 		"PORT=" + s.port("3000"), "HOLDFAST_SERVER=http://localhost:" + s.port("3000"),
 	}
 	cmd.Env = append(cmd.Env, goEnvironment()...)
+	cmd.Env = append(cmd.Env, npmEnvironment()...)
 	cmd.Stdout, cmd.Stderr = theirs, theirs
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	stdin, err := cmd.StdinPipe()
@@ -184,6 +185,19 @@ var goEnvironment = sync.OnceValue(func() []string {
 	}
 	return environment
 })
+
+// npmEnvironment returns the variables that let npm, which "make release" runs, find the user's
+// registry and cache although HOME is a different directory.
+func npmEnvironment() []string {
+	home := os.Getenv("HOME")
+	environment := []string{"npm_config_userconfig=" + filepath.Join(home, ".npmrc"), "npm_config_cache=" + filepath.Join(home, ".npm")}
+	for _, variable := range os.Environ() {
+		if strings.HasPrefix(strings.ToLower(variable), "npm_config_") {
+			environment = append(environment, variable)
+		}
+	}
+	return environment
+}
 
 // openTerminal opens a pseudo-terminal with output processing disabled.
 func openTerminal(t *testing.T) (ours, theirs *os.File) {

@@ -66,6 +66,11 @@ contents:
   - src: $ROOT/copyright
     dst: /usr/share/doc/holdfast/copyright
     expand: true
+  - src: $ROOT/THIRD_PARTY_NOTICES
+    dst: /usr/share/doc/holdfast/THIRD_PARTY_NOTICES
+    expand: true
+    file_info:
+      mode: 0644
 scripts:
   postinstall: deploy/packages/after-install.sh
   preremove: deploy/packages/before-remove.sh

@@ -6,7 +6,7 @@ broken_links() {
 	done
 }
 PATH=$PWD:$path
-[ "$(ls -A | tr '\n' ' ')" = ".env.example LICENSE README.md SECURITY.md deploy docs holdfast openapi.yaml sbom.cdx.json " ] &&
+[ "$(ls -A | tr '\n' ' ')" = ".env.example LICENSE README.md SECURITY.md THIRD_PARTY_NOTICES deploy docs holdfast openapi.yaml sbom.cdx.json " ] &&
 	take_a_lock "$PWD/holdfast" &&
 	holdfast version | grep '^holdfast v1.0.0 ' &&
 	! broken_links | grep . &&
