@@ -4,7 +4,7 @@ import console from "node:console";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
-import { newLocks, oldLocks } from "./locks.mjs";
+import { newLocks, oldLocks, withLock } from "./locks.mjs";
 import { withBothLocks } from "./both.mjs";
 import * as native from "./both-native.mjs";
 
@@ -22,9 +22,9 @@ async function increment() {
 }
 
 const step = {
-  redis: () => oldLocks.using([name], ttl, increment),
+  redis: () => withLock(oldLocks, name, ttl, increment),
   both: () => withBothLocks(name, ttl, increment),
-  holdfast: () => newLocks.using([name], ttl, increment),
+  holdfast: () => withLock(newLocks, name, ttl, increment),
   "both-native": () => native.withBothLocks(name, ttl, increment),
   "holdfast-native": () => native.holdfast.withLock(name, increment),
 }[process.argv[2]];

@@ -23,6 +23,7 @@ const ttl = 10 * time.Second
 func newRedsync(addr string) *redsync.Redsync {
 	return redsync.New(goredis.NewPool(redis.NewClient(&redis.Options{
 		Addr:            addr,
+		ClientName:      "billing",
 		MaxRetries:      60, // about 15 seconds
 		MinRetryBackoff: 250 * time.Millisecond,
 		MaxRetryBackoff: 250 * time.Millisecond,
