@@ -37,6 +37,9 @@ type CheckpointOptions struct {
 	// checkpoints, and so starts its full TTL again under a new leader.
 	ExemptTTLs []time.Duration
 
+	// ExemptNote, if not nil, reports whether a hold with the given note gets no checkpoints.
+	ExemptNote func(note string) bool
+
 	// Speedup divides all durations that govern checkpoints, for simulations. Zero means 1, and the
 	// maximum is 1,000.
 	Speedup int
@@ -100,7 +103,7 @@ func (c *checkpointer) findDue(ctx context.Context) (due []table.OwnedToken) {
 		runtime.Gosched() // yield to requests that wait for the mutex
 	}
 	c.engine.Snapshot().EachHold(func(h *holdfast.Hold) {
-		if !c.isLong(h.Exp) || ctx.Err() != nil {
+		if !c.isLong(h.Exp) || c.ExemptNote != nil && c.ExemptNote(h.Note) || ctx.Err() != nil {
 			return
 		}
 		batch = append(batch, table.OwnedToken{UID: h.UID, Token: holdfast.Token{Key: h.Key, Version: h.Version}})

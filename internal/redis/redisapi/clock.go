@@ -19,6 +19,11 @@ import (
 // zero again, so the clock then continues from START+AGE. The clock can fall behind, but it never
 // runs ahead.
 
+// HasOwnClock reports whether the note of a hold stores a sorted set. A new leader must restart the
+// TTL of such a hold in full, because the set's clock falls back too. Otherwise the key could expire
+// before its highest score, and a script that relies on that score would lose a new member early.
+func HasOwnClock(note string) bool { return valueType(note) == sortedSet }
+
 func (tx *txn) now() time.Time { return time.Now().Add(tx.clockOffset()) }
 
 // clockOffset returns the difference between a sorted set's clock and the wall clock. The result is
