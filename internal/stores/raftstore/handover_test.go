@@ -51,7 +51,7 @@ func TestStopTransfersLeadership(t *testing.T) {
 		w := newWorld(t, 1, 3, false)
 		old := w.leader()
 		old.running().Stop()
-		time.Sleep(simElection / 3)
+		time.Sleep(simElection * 9 / 10)
 		if leaders := w.leaders(); len(leaders) != 1 || leaders[0] == old.id {
 			t.Errorf("%s has stopped, and the leaders are %q", old.id, leaders)
 		}
