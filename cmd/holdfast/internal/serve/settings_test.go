@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -332,8 +333,11 @@ func TestExampleDotenv(t *testing.T) {
 		},
 		logging: logging{LogFormat: jsonLog, AccessLog: true},
 	}
+	if err := want.ExpectJobs.UnmarshalText([]byte("report/=26h,cron/backup=8d")); err != nil {
+		t.Fatal(err)
+	}
 	command.sources = nil
-	if command != want {
+	if !reflect.DeepEqual(command, want) {
 		t.Errorf("got  %+v\nwant %+v", command, want)
 	}
 	// Each name also works with the prefix.
@@ -343,7 +347,7 @@ func TestExampleDotenv(t *testing.T) {
 		t.Fatal(err)
 	}
 	command.sources = nil
-	if command != want {
+	if !reflect.DeepEqual(command, want) {
 		t.Errorf("with the prefix: got  %+v\nwant %+v", command, want)
 	}
 }
