@@ -6,9 +6,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
+
+	"holdfast/internal/test/redistest"
 )
 
 // openMariaDB starts a MariaDB server for the time of the test and opens an
@@ -35,7 +36,7 @@ func openMariaDB(t *testing.T, parameters string) *sql.DB {
 	server := exec.Command(serverPath(), append([]string{"--no-defaults", "--datadir=" + data, "--socket=" + socket,
 		"--pid-file=" + filepath.Join(dir, "pid"), "--skip-networking"}, user...)...)
 	server.Stdout, server.Stderr = &output, &output
-	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	server.SysProcAttr = redistest.KillWithParent()
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -88,7 +88,7 @@ func startPostgres(bin string) error {
 		return err
 	}
 	postgres.dir = dir
-	attributes := &syscall.SysProcAttr{Pdeathsig: syscall.SIGQUIT}
+	attributes := quitWithParent()
 	if os.Getuid() == 0 {
 		if attributes.Credential, err = somebodyElse(); err != nil {
 			return err
