@@ -23,7 +23,7 @@ if [ "${1:-}" != scenarios ]; then
 	cd clients/python
 	if [ -n "${HOLDFAST_TEST_ALL:-}" ] || { command -v mypy && command -v flake8; } >/dev/null; then
 		mypy
-		flake8 . ../scenarios ../../cmd/holdfast/testdata/migration
+		flake8 . ../scenarios ../../cmd/holdfast/testdata/migration ../../internal/test/faults/agent.py
 	fi
 	run="$python -W error::ResourceWarning -m unittest"
 	# The tests mostly wait for other processes, so run four files at a time, each with its own servers.

@@ -15,5 +15,6 @@ cd "$(dirname "$0")/../clients/typescript"
 npm ci --silent --ignore-scripts # `npm test` builds the client
 npm test --silent
 eslint=$PWD/node_modules/.bin/eslint
+"$eslint" --stdin --stdin-filename agent.mjs <../../internal/test/faults/agent.mjs
 cd ../../internal/http/ui
 "$eslint" page
