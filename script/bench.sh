@@ -8,16 +8,14 @@
 # rueidis uses as many connections as Holdfast's client. go-redis does not pipeline concurrent
 # commands, so it always gets one connection per caller.
 #
-#	script/bench.sh [--apart] [--redis-port | --floor] [DURATION] [ROUNDS] [WARMUP]
+#	script/bench.sh [--apart] [--redis-port] [DURATION] [ROUNDS] [WARMUP]
 #
 # DURATION is the length of each measurement (default 2s), and ROUNDS defaults to 3.
 #
 #	--apart       pin servers and clients to separate halves of the CPUs, as if on separate machines
 #	--redis-port  compare Holdfast's Redis port with Redis, using the same client library for both
-#	--floor       compare one caller with an upper bound: raw messages of the same size between two
-#	              processes, which are synced to a file in the row for the disk
 #
-# With --redis-port or --floor, the script prints only the ratios.
+# With --redis-port, the script prints only the ratios.
 set -eu
 
 on_servers=
@@ -30,18 +28,16 @@ if [ "${1:-}" = --apart ]; then
 	on_clients="taskset -c $half-$((2 * half - 1))"
 fi
 mode=libraries
-case ${1:-} in
---redis-port | --floor)
-	mode=${1#--}
+if [ "${1:-}" = --redis-port ]; then
+	mode=redis-port
 	shift
-	;;
-esac
+fi
 duration=${1:-2s}
 rounds=${2:-3}
 warmup=${3:-500ms}
 cd "$(dirname "$0")/.."
 . script/servers.sh
-go build -o "$dir" ./cmd/holdfast ./internal/bench/floor
+go build -o "$dir" ./cmd/holdfast
 go build -C internal/bench/redis -o "$dir" ./pairs
 
 # Each server is named after its storage, with a prefix for anything but Holdfast's own API.
@@ -72,8 +68,8 @@ record() {
 }
 
 # row TITLE ROUND ARGS...: call the function ROUND with ARGS once per round. Print the medians of the
-# columns that it records, and the ratio of the first column to the best of the others. The secondary
-# modes print only the ratio.
+# columns that it records, and the ratio of the first column to the best of the others. With
+# --redis-port, print only the ratio.
 row() {
 	title=$1
 	shift
@@ -113,21 +109,6 @@ redis_port() {
 	record 2 other "redis-$storage" "$dir/pairs" "$@"
 }
 
-# floor: one round of Holdfast and raw messages.
-floor() {
-	record 1 bench "$storage" --clients 1
-	record 2 other "floor-$storage" "$dir/floor" run --clients 1
-}
-
-# serve_floor NAME ARGS...: start a server for raw messages, and write its address to NAME.at.
-serve_floor() {
-	name=$1
-	shift
-	$on_servers "$dir/floor" serve "$@" >"$dir/$name.at" &
-	pids="$pids $!"
-	logged "$dir/$name.at" : $!
-}
-
 case $mode in
 libraries)
 	for storage in memory disk; do
@@ -147,11 +128,5 @@ redis-port)
 		row "go-redis ($storage)" redis_port --clients 64 --library go-redis
 		row "rueidis ($storage)" redis_port --clients 64 --library rueidis --conns 1
 	done
-	;;
-floor)
-	serve_floor floor-memory
-	serve_floor floor-disk --file "$dir/floor.data"
-	heading '1 caller'
-	for storage in memory disk; do row "$storage" floor; done
 	;;
 esac
