@@ -1,6 +1,6 @@
-// Package bench measures a lock service with closed-loop clients that repeatedly lock and unlock
-// keys. Clients reach the service through the [Owner] interface, so that different services can be
-// compared under the same load.
+// Package bench measures a lock service with clients that repeatedly lock and unlock keys, either as
+// fast as they can or at a fixed mean rate. Clients reach the service through the [Owner] interface,
+// so that different services can be compared under the same load.
 package bench
 
 import (
@@ -21,6 +21,7 @@ import (
 // Load configures the clients. Its struct tags define command-line flags.
 type Load struct {
 	Clients  int           `default:"64" placeholder:"N" help:"Number of concurrent clients, from 1 to 10000. Each has one request in flight at a time. (default ${default})"`
+	Rate     int           `placeholder:"N" help:"Mean number of pairs to start per second, across all clients, up to 1000000. (default: as many as possible)"`
 	Keys     Keys          `default:"own" complete:"own,shared" placeholder:"KEYS" help:"Keys to lock: own (one per client), shared (one for all clients), or a number of keys to choose from at random. (default ${default})"`
 	Hold     time.Duration `default:"0s" placeholder:"DURATION" help:"How long a client holds each lock, up to 1h. (default ${default})"`
 	Duration time.Duration `default:"10s" placeholder:"DURATION" help:"How long to measure, up to 1h. (default ${default})"`
@@ -30,6 +31,7 @@ type Load struct {
 // Upper limits on a Load, so that a forgotten benchmark eventually stops.
 const (
 	maxClients  = 10_000
+	maxRate     = 1_000_000
 	maxDuration = time.Hour
 )
 
@@ -38,6 +40,8 @@ func (l Load) Validate() error {
 	switch {
 	case l.Clients < 1 || l.Clients > maxClients:
 		return fmt.Errorf("--clients: must be from 1 to %d", maxClients)
+	case l.Rate < 0 || l.Rate > maxRate:
+		return fmt.Errorf("--rate: must be from 1 to %d", maxRate)
 	case l.Hold < 0 || l.Hold > maxDuration:
 		return fmt.Errorf("--hold: must be from 0s to %v", maxDuration)
 	case l.Duration <= 0 || l.Duration > maxDuration:
@@ -121,6 +125,13 @@ func Run(ctx context.Context, load Load, owner func(client int, uid string) Owne
 			clients[i].key = func() string { return run + strconv.Itoa(randv2.IntN(int(load.Keys))) }
 		}
 	}
+	var schedule *arrivals
+	if load.Rate > 0 {
+		schedule = newArrivals(load.Rate, randv2.Uint64())
+		for _, c := range clients {
+			c.pacer = &pacer{arrivals: schedule}
+		}
+	}
 	begin := time.Now().Add(load.Warmup)
 	end := begin.Add(load.Duration)
 	running, stop := context.WithDeadline(ctx, end)
@@ -135,18 +146,24 @@ func Run(ctx context.Context, load Load, owner func(client int, uid string) Owne
 	if ctx.Err() != nil {
 		return Result{}, context.Cause(ctx)
 	}
-	return sum(load, clients), nil
+	result := sum(load, clients)
+	if schedule != nil {
+		result.countUnfinished(clients, schedule.backlog(end))
+	}
+	return result, nil
 }
 
-// client is one closed-loop client, together with its measurements.
+// client is one client of the load, together with its measurements.
 type client struct {
 	owner Owner
 	key   func() string // returns the next key to lock
 	hold  time.Duration
+	pacer *pacer // nil unless the load has a rate
 
 	pairs        int
 	lock, unlock histogram
 	errors       map[string]int // by code
+	unfinished   bool           // the run ended during a pair
 }
 
 // run locks and unlocks keys until runCtx is done, and counts the pairs that complete within the
@@ -154,6 +171,14 @@ type client struct {
 func (c *client) run(runCtx, unlockCtx context.Context, begin, end time.Time) {
 	duration := end.Sub(begin)
 	for runCtx.Err() == nil {
+		var queued time.Duration
+		if c.pacer != nil {
+			var arrived bool
+			queued, arrived = c.pacer.await(runCtx)
+			if !arrived {
+				return
+			}
+		}
 		// Times are kept as offsets from begin, because time.Since is twice as fast as time.Now.
 		key, started := c.key(), time.Since(begin)
 		if err := c.owner.Lock(runCtx, key); err != nil {
@@ -170,9 +195,11 @@ func (c *client) run(runCtx, unlockCtx context.Context, begin, end time.Time) {
 			c.failed(runCtx, err)
 			continue
 		}
-		if done := time.Since(begin); done > 0 && done <= duration {
+		done := time.Since(begin)
+		c.unfinished = done > duration
+		if done > 0 && !c.unfinished {
 			c.pairs++
-			c.lock.add(locked - started)
+			c.lock.add(queued + locked - started)
 			c.unlock.add(done - began)
 		}
 	}
@@ -181,6 +208,7 @@ func (c *client) run(runCtx, unlockCtx context.Context, begin, end time.Time) {
 // failed counts err and backs off, unless err was caused by the end of the run.
 func (c *client) failed(running context.Context, err error) {
 	if running.Err() != nil && errors.Is(err, context.Cause(running)) {
+		c.unfinished = true
 		return
 	}
 	code := "error"

@@ -28,6 +28,11 @@ type Result struct {
 	Unlock    Latency `json:"unlock_us"`
 	Fairness  Share   `json:"pairs_of_a_client"`
 
+	// These fields are set only if the load has a rate.
+	Rate       int  `json:"rate,omitempty"`
+	Unfinished int  `json:"unfinished,omitempty"` // pairs that were in flight or queued at the end
+	Overloaded bool `json:"overloaded,omitempty"` // the clients did not keep up with the rate
+
 	Errors map[string]int `json:"errors"` // number of failed calls, by code
 }
 
@@ -50,7 +55,7 @@ type Share struct {
 func sum(load Load, clients []*client) Result {
 	r := Result{
 		Clients: load.Clients, Keys: load.Keys, Hold: 1e3 * load.Hold.Seconds(), Seconds: load.Duration.Seconds(),
-		Fairness: Share{Smallest: clients[0].pairs}, Errors: make(map[string]int),
+		Rate: load.Rate, Fairness: Share{Smallest: clients[0].pairs}, Errors: make(map[string]int),
 	}
 	var lock, unlock histogram
 	for _, c := range clients {
@@ -67,6 +72,18 @@ func sum(load Load, clients []*client) Result {
 	r.PerSecond = float64(r.Pairs) / r.Seconds
 	r.Lock, r.Unlock = latency(&lock), latency(&unlock)
 	return r
+}
+
+// countUnfinished records the pairs that the end of the run cut off. The backlog is the number of
+// pairs that were still waiting for a free client.
+func (r *Result) countUnfinished(clients []*client, backlog int) {
+	r.Unfinished = backlog
+	for _, c := range clients {
+		if c.unfinished {
+			r.Unfinished++
+		}
+	}
+	r.Overloaded = backlog > r.Pairs/100 // random arrivals cause a small backlog now and then
 }
 
 func latency(h *histogram) Latency {
@@ -103,6 +120,12 @@ func (r *Result) Print(out io.Writer, asJSON bool) error {
 		return err
 	}
 	fmt.Fprintf(out, "\npairs/s: %.0f\n", r.PerSecond)
+	if r.Rate > 0 {
+		fmt.Fprintf(out, "requested pairs/s: %d, unfinished at the end: %d\n", r.Rate, r.Unfinished)
+	}
+	if r.Overloaded {
+		fmt.Fprintln(out, "overloaded: pairs arrived faster than they completed; lower --rate or raise --clients")
+	}
 	fmt.Fprintf(out, "pairs of a client: smallest %d, mean %.1f, largest %d\n", r.Fairness.Smallest, r.Fairness.Mean, r.Fairness.Largest)
 	errors := "none"
 	if len(r.Errors) > 0 {

@@ -35,9 +35,14 @@ other clients. The exit status is 1 if any request fails.
 In the results, a pair is one lock and its unlock. Failed requests are counted by error
 code; "not_held" means that a lock expired before it was released.
 
+With --rate, pairs arrive at random times, independently of the responses. The time that a
+pair waits for a free client counts as lock latency. If the clients cannot keep up with the
+rate, the result includes the word "overloaded".
+
 Examples:
 
     holdfast bench --clients 64 --duration 5s
+    holdfast bench --rate 200
     holdfast bench --clients 64 --keys shared`
 }
 
