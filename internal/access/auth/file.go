@@ -104,7 +104,7 @@ func withLineNumber(text []byte, err error) error {
 // Add appends e. If that would make the file invalid, it returns an error and leaves f unchanged.
 func (f *File) Add(e Entry) error {
 	if slices.ContainsFunc(f.Entries, func(other Entry) bool { return other.Name == e.Name }) {
-		return fmt.Errorf("%q already exists: revoke it first, or choose another name", e.Name)
+		return fmt.Errorf("%q already exists: choose another name, or revoke it first if no program uses it", e.Name)
 	}
 	longer := File{append(slices.Clone(f.Entries), e)}
 	if err := longer.valid(); err != nil {
