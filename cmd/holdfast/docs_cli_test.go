@@ -103,6 +103,11 @@ func commandSection(node *kong.Node, shared []*kong.Flag) []string {
 		blocks = append(blocks, table)
 	}
 
+	if node.Name == "serve" { // TestSettingsAreDocumented checks that the manual lists its flags
+		blocks = append(blocks, "For the flags of this command, see [Configuration](configuration.md#server-settings).")
+		return slices.Concat(blocks, []string{"**Examples**"}, paragraphs(examples))
+	}
+
 	titles := []string{""} // ungrouped flags come first, as in the help
 	groups := map[string][]*kong.Flag{}
 	connects := false

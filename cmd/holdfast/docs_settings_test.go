@@ -77,7 +77,7 @@ func TestSettingsAreDocumented(t *testing.T) {
 	documented := map[string]bool{}
 	for _, p := range docsPages(t) {
 		if p.path == cliReference {
-			continue // generated from the flags, so it would make the last check always pass
+			continue // generated from the flags
 		}
 		text, err := os.ReadFile(p.path)
 		if err != nil {
