@@ -26,5 +26,5 @@ func plainTokens(tokens []settings.Token) []holdfast.Token {
 }
 
 func notHeld(uid string, t settings.Token) error {
-	return exit.With(exit.Lost, fmt.Sprintf("%q does not hold %s; the lock may have expired or been released", uid, t))
+	return exit.With(exit.Lost, fmt.Sprintf("%q does not hold %s; the uid or version is wrong, or the lock has expired or been released", uid, t))
 }
