@@ -1,0 +1,56 @@
+package main
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/language"
+	"golang.org/x/text/message"
+)
+
+// The tables are in Markdown, exactly as they appear in docs/benchmarks.md.
+
+func (r results) loadTable() string {
+	table := heading("Route", "Median at 200/s", "99% at 200/s", "Median at 1,000/s", "99% at 1,000/s", "Maximum pairs/s")
+	ms := func(rounds []float64) string { return rounded(median(rounds)) + " ms" }
+	for _, name := range compared {
+		low, high := r[name].at(lowRate), r[name].at(highRate)
+		table += row(name, ms(low.p50), ms(low.p99), ms(high.p50), ms(high.p99), rounded(median(r[name].at(unlimited).perSecond)))
+	}
+	return table
+}
+
+func (r results) securityTable() string {
+	table := heading("Route", "Maximum pairs/s", "Slowest round", "Fastest round")
+	for _, name := range []string{viaLeader, withoutTLS} {
+		rounds := r[name].at(unlimited).perSecond
+		table += row(name, rounded(median(rounds)), rounded(slices.Min(rounds)), rounded(slices.Max(rounds)))
+	}
+	return table
+}
+
+func (r results) powerLossTable() string {
+	table := heading("Route", "Median pause", "Longest pause", "Locks lost")
+	for _, name := range compared {
+		pauses := r[name].pauses()
+		table += row(name, rounded(median(pauses))+" s", rounded(slices.Max(pauses))+" s", fmt.Sprintf("%d of %d", r[name].lostLocks(), len(pauses)))
+	}
+	return table
+}
+
+func heading(cells ...string) string {
+	return row(cells...) + row(slices.Repeat([]string{"---"}, len(cells))...)
+}
+
+func row(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
+
+// rounded formats a value with at most two significant digits, because further digits are noise.
+func rounded(value float64) string {
+	if value < 9.95 {
+		return fmt.Sprintf("%.1f", value)
+	}
+	unit := math.Pow(10, math.Floor(math.Log10(value))-1)
+	return message.NewPrinter(language.English).Sprintf("%.0f", math.Round(value/unit)*unit)
+}
