@@ -28,7 +28,7 @@ func (l LocalLeader) Backup(ctx context.Context, w io.Writer) error {
 	if err := (replicatedLog{l.s}).Verify(ctx); err != nil {
 		return err
 	}
-	snapshot := l.s.engine.Snapshot()
+	snapshot := l.s.engine.Snapshot().ForBackup()
 	snapshot.Service = l.s.serviceName
 	_, err := snapshot.WriteTo(&halfSpeedWriter{Writer: w, began: time.Now()})
 	return err
@@ -61,7 +61,7 @@ func BackupDir(dir string, w io.Writer) (err error) {
 	if s.disk.Last == 0 {
 		err = none
 	} else {
-		snapshot := s.engine.Snapshot()
+		snapshot := s.engine.Snapshot().ForBackup()
 		identity, _ := disk.ReadIdentity(dir) // an unreadable identity must not prevent the backup
 		snapshot.Service, _ = s.disk.Service(identity)
 		_, err = snapshot.WriteTo(w)
