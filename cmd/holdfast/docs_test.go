@@ -301,7 +301,7 @@ func (term terminal) read(t *testing.T) string {
 const endOfAnswer = "\x04end of answer\x04\n"
 
 // builds matches commands that may have to compile everything.
-var builds = regexp.MustCompile(`^(?:\{ )?(?:make|go|npm|script/\S+) `)
+var builds = regexp.MustCompile(`(?m)^\s*(?:\{ )?(?:make|go|npm|script/\S+) `)
 
 // downloads matches the lines that the go command prints when its module cache is empty.
 var downloads = regexp.MustCompile(`(?m)^go: downloading .*\n`)
