@@ -263,7 +263,7 @@ func TestManyWaitersAreDrawnInPart(t *testing.T) {
 	p.wantText(`document.querySelector("#waits .why").textContent`, "300 waiting")
 	p.wantText(`[...document.querySelectorAll("#waits .why")].at(-1).textContent`, "and 296 more")
 	for _, asked := range p.requests("GET /locks?") {
-		if !strings.Contains(asked, "&waiters=") {
+		if !strings.Contains(asked, "waiters=") {
 			t.Errorf("%s: the answer has all waiters", asked)
 		}
 	}
