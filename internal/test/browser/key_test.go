@@ -39,7 +39,7 @@ func TestPageOfAKey(t *testing.T) {
 	p.wantText(`[...document.querySelectorAll("#rows .line li")].at(-1)?.querySelector(".uid").textContent`, "last")
 	p.want(`[...document.querySelectorAll("#rows .line li")].at(-1).dataset.position`, `"31"`)
 	p.want(`[...document.querySelectorAll("#rows .line li")].at(-1).checkVisibility()`, "true") // the row has expanded by itself
-	p.press(kb.Tab, kb.Tab, kb.Tab)
+	p.press(kb.Tab, kb.Tab, kb.Tab, kb.Tab)
 	p.wantText(`document.activeElement.textContent`, key)
 	p.press(kb.Enter)
 
