@@ -37,7 +37,7 @@ func TestSearchFindsTheHistoryOfAFreeLock(t *testing.T) {
 		p.wantShown("earlier", "last held by web-118, ")
 		p.want(contrast, `""`)
 		p.want("document.documentElement.scrollWidth <= innerWidth", "true")
-		p.press(kb.Tab, kb.Tab, kb.Tab, kb.Tab, kb.Enter)
+		p.press(kb.Tab, kb.Tab, kb.Tab, kb.Tab, kb.Tab, kb.Enter)
 		p.wantText(`document.getElementById("key-name").textContent`, key)
 		p.wantShown("past", "web-118 held it", "Note: the night's run", "web-117 held it")
 		p.js(`history.back()`)

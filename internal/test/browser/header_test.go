@@ -21,7 +21,7 @@ func TestNavigationBetweenViews(t *testing.T) {
 	p.wantText(`[...document.querySelectorAll(".about a")].map((a) => a.href).join(" ")`, s.url("/openapi.yaml")+" "+s.url("/metrics"))
 	for _, view := range []struct{ link, section, text, title string }{
 		{"nav-jobs", "jobs", "No jobs have run yet", "Jobs · Holdfast"},
-		{"nav-history", "key", "released: earlier-owner held it", "History · Holdfast"},
+		{"nav-history", "key", "released\nearlier-owner", "History · Holdfast"},
 		{"nav-locks", "locks", "held", "Holdfast"},
 	} {
 		p.js(`document.getElementById("` + view.link + `").focus()`)
