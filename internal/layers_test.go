@@ -48,6 +48,9 @@ func TestLayersImportInOneDirection(t *testing.T) {
 			if !ours {
 				continue
 			}
+			if inside == "test/netns" && strings.HasPrefix(filepath.ToSlash(path), "bench/etcd/") {
+				continue // this nested module is not part of the binary
+			}
 			other := layerOf(inside)
 			if slices.Index(layers, other) > position || forbidden[layer] == other {
 				t.Errorf("%s imports %s: %s may not use %s", path, imported, layer, other)
