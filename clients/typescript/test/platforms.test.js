@@ -77,6 +77,8 @@ suite("platforms", { timeout: 2 * patience }, () => {
       const node = join(installed, "Node 26/node_modules", packages["Node 26"].replace(/@.*/, ""), "bin");
       if (!existsSync(node)) return t.skip(`${packages["Node 26"]} is not available`);
       const [clone, app] = [join(program, name, "clone"), join(program, name, "app")];
+      // jest and vitest would run the tests of a clone that a failure left behind.
+      t.after(() => rmSync(join(program, name), { recursive: true, force: true }));
       const isSource = (file) => !["LICENSE", "dist", "node_modules"].includes(relative(client, file));
       cpSync(client, join(clone, "clients/typescript"), { recursive: true, filter: isSource });
       cpSync(join(client, "../../LICENSE"), join(clone, "LICENSE"));
@@ -85,7 +87,9 @@ suite("platforms", { timeout: 2 * patience }, () => {
       cpSync(join(program, "program.cjs"), join(app, "program.cjs"));
 
       const guide = readFileSync(join(client, "../../docs/typescript.md"), "utf8");
-      const commands = guide.match(/^npm (pack|install) .*/gm).join("\n").replaceAll("/path/to/clone", "../clone").replace("VERSION", "*");
+      const steps = [...guide.matchAll(/^\d\. `(npm .*)`$/gm)].map((match) => match[1]);
+      assert.notEqual(steps.length, 0, "docs/typescript.md has no numbered list of npm commands");
+      const commands = steps.join("\n").replaceAll("/path/to/clone", "../clone").replace("VERSION", "*");
       // A production build omits development dependencies, such as the compiler, by default.
       const env = { NODE_ENV: "production", PATH: [node, join(modules, ".bin"), process.env.PATH].join(delimiter) };
       await run("sh", ["-ec", `cd "$0"\n${commands}`, app], env);
