@@ -21,11 +21,6 @@ const (
 
 	// maxAnnouncementsInFlight limits concurrent announcements. Messages beyond it are dropped.
 	maxAnnouncementsInFlight = 4096
-
-	// maxAnnouncementDials limits the concurrent connection attempts to one node. Clients withdraw
-	// many requests during an outage. With a TLS handshake for each, the handshakes on a busy machine
-	// would all time out, including those that Raft needs to elect a leader.
-	maxAnnouncementDials = 2
 )
 
 // announcer broadcasts messages to all other nodes and dispatches the messages that they send.
@@ -100,8 +95,7 @@ func (s *Store) otherNodes() []*nodeClient {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.nodes.update(s.ctx, s.members.others(), func(ctx context.Context, member raft.Server) *nodeClient {
-		node := newNodeClient(s.peers, member.Address)
-		node.limitDials(maxAnnouncementDials)
+		node := newNodeClient(s.peers, member.Address, maxAnnouncementDials)
 		context.AfterFunc(ctx, node.close)
 		return node
 	})

@@ -168,7 +168,7 @@ func TestFollowerReleasesNoLateGrant(t *testing.T) {
 		network := &slowAnswers{Network: follower.port}
 		port := peers.New(peers.Options{Network: network})
 		port.Identify(follower.members.identity.Cluster, follower.members.identity.ID)
-		link := newNodeClient(port, l.peers.Self())
+		link := newNodeClient(port, l.peers.Self(), maxForwardingDials)
 		if _, err := link.Client.Check(context.Background(), []string{"x"}); err != nil { // opens the stream
 			t.Fatal(err)
 		}
@@ -339,7 +339,7 @@ func readLine(conn net.Conn) (line string, err error) {
 func TestForwardingConnectionsEndAbruptly(t *testing.T) {
 	here, there := net.Pipe()
 	seconds := make(chan int, 1)
-	l := newNodeClient(dialing(only{conn: lingering{here, seconds}}), "b@there:1")
+	l := newNodeClient(dialing(only{conn: lingering{here, seconds}}), "b@there:1", maxForwardingDials)
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
@@ -369,7 +369,7 @@ func TestUnansweredDialEndsWithTheClient(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		defer there.Close()
-		l := newNodeClient(dialing(only{conn: here}), "b@there:1")
+		l := newNodeClient(dialing(only{conn: here}), "b@there:1", maxForwardingDials)
 		answer := make(chan error, 1)
 		began := time.Now()
 		go func() {
@@ -470,7 +470,7 @@ func TestWhichRequestsAreRepeatedAtNextLeader(t *testing.T) {
 // A former leader may still respond for a moment after the leader change.
 func TestConnectionsToFormerLeaderAreClosed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		l := newNodeClient(peers.New(peers.Options{}), "a@a:1")
+		l := newNodeClient(peers.New(peers.Options{}), "a@a:1", maxForwardingDials)
 		r := leaderRoute{current: l}
 		r.mu.Lock()
 		r.retire()

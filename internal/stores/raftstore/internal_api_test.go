@@ -76,7 +76,7 @@ func TestFormerLeaderRefusesRequestsOfNodes(t *testing.T) {
 		w := newWorld(t, 1, 3, false)
 		leader := w.leader()
 		asks, former := w.nodes[(leader.index+1)%3].running(), w.nodes[(leader.index+2)%3].running()
-		link := newNodeClient(asks.peers, former.peers.Self())
+		link := newNodeClient(asks.peers, former.peers.Self(), maxForwardingDials)
 		to := remoteLeader{link, 0}
 		token := holdfast.Token{Key: "x", Version: 1}
 		_, updated := servicetest.Update(context.Background(), to, []storeapi.Update{{UID: "u", Token: token, Release: true}})

@@ -132,14 +132,30 @@ func (s *Store) sendHoldsToLeader(ctx context.Context, holds []holdfast.Token, n
 		reply, err := peers.Response{Retry: true}, error(nil)
 		if s.leading.Load() {
 			reply = s.handlePeerRequest(newRequest(some))
-		} else if leader, _ := s.raft.LeaderWithID(); leader != "" && s.peers != nil {
-			reply, err = s.peers.Call(ctx, leader, newRequest(some))
+		} else if s.peers != nil {
+			reply, err = s.callLeaderInTurn(ctx, func() peers.Request { return newRequest(some) })
 		}
 		if err != nil || reply.Retry {
 			return false
 		}
 	}
 	return true
+}
+
+// callLeaderInTurn sends an RPC to the leader once fewer than maxBackgroundCalls are in flight. It
+// calls newRequest after that wait, because the age of a release must include the wait.
+func (s *Store) callLeaderInTurn(ctx context.Context, newRequest func() peers.Request) (peers.Response, error) {
+	select {
+	case s.backgroundCalls <- struct{}{}:
+		defer func() { <-s.backgroundCalls }()
+	case <-ctx.Done():
+		return peers.Response{}, ctx.Err()
+	}
+	leader, _ := s.raft.LeaderWithID()
+	if leader == "" || s.leading.Load() {
+		return peers.Response{Retry: true}, nil
+	}
+	return s.peers.Call(ctx, leader, newRequest())
 }
 
 // releaseUnlessRenewed runs on the leader and applies a delayed release. The age argument is the

@@ -76,7 +76,7 @@ func (s *Store) currentLeader() (leader, <-chan struct{}) {
 	}
 	if s.route.current == nil || s.route.current.node != node {
 		s.route.retire()
-		s.route.current = newNodeClient(s.peers, node)
+		s.route.current = newNodeClient(s.peers, node, maxForwardingDials)
 	}
 	return remoteLeader{s.route.current, s.options.GracePeriod}, changed
 }
