@@ -117,5 +117,10 @@ func (c *Restore) Run() error {
 	if err != nil {
 		return err
 	}
-	return raftstore.Restore(context.Background(), in, raftstore.Options{Dir: string(c.DataDir), Logger: slog.New(slog.DiscardHandler)})
+	err = raftstore.Restore(context.Background(), in, raftstore.Options{Dir: string(c.DataDir), Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(os.Stderr, "holdfast: before you start the restored server, leave the original service stopped for the longest TTL that your programs use")
+	return nil
 }
