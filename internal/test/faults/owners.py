@@ -23,8 +23,8 @@ WORK = json.loads(os.environ["HOLDFAST_PROOF_CLIENT"])
 KEYS_LAST = 2_000_000_000  # ns; must match lincheck's keyRotation
 TASKS = 6
 
-# The client retries an unlock for 3 to 5 s before it gives up. So if an
-# unlock ends within the time below, it must have received a response.
+# The client retries an unlock for 3 to 5 s before it gives up. So if it stops
+# retrying within the time below, it must have received a response.
 ANSWERED = 2_000_000_000  # ns
 
 stopping = threading.Event()
@@ -60,7 +60,7 @@ class Session:
         self.wait = chance.uniform(0.01, 2)
         self.work = chance.uniform(0, 0.3) + chance.choice([0, 1.5])
         self.patience = chance.uniform(0, 3)
-        self.tokens = self.lease = None
+        self.tokens = self.lease = self.service = None
         # The first and last times at which the hold was seen to be valid.
         self.first = self.last = 0
         self.call = self.op("lock", call=now(), wait=int(self.wait * 1000) + 1)
@@ -83,6 +83,7 @@ class Session:
         )
 
         def lease(service):
+            self.service = service
             self.lease = Lease(self.uid, hold._request)
             service.lease(self.lease)
             service.keeper.start()
@@ -105,6 +106,17 @@ class Session:
             self.first = at
         self.last = at
 
+    def unlock_is_pending(self) -> bool:
+        """Reports whether the keeper thread has taken over an interrupted
+        unlock, and no server has responded to it yet."""
+        return self.lease.given_up and (
+            self.uid in self.service.leases
+            or any(
+                uid == self.uid and turn == 0
+                for uid, turn, _ in list(self.service.keeper._sweeps)
+            )
+        )
+
     def end(self):
         """Writes the outcome to the history. The client must release an
         abandoned request, regardless of why it was abandoned."""
@@ -117,7 +129,7 @@ class Session:
         write(self.op("holding", call=self.first, **held))
         ended = False
         while held and not ended:
-            ended = self.lease.unlocked
+            ended = self.lease.unlocked and not self.unlock_is_pending()
             # Check the time even if the unlock has ended, because this process
             # may have been paused in the meantime.
             if now() >= self.last + ANSWERED:
