@@ -22,7 +22,7 @@ func readJobsFrom(t *testing.T, servers ...string) (summary holdfast.Jobs) {
 	t.Helper()
 	command := &Jobs{Limit: 10, JSONFlags: connect.JSONFlags{Flags: connect.Flags{Server: servers, Patience: time.Minute}}}
 	err := command.Call(func(ctx context.Context, locks *client.Client) (err error) {
-		summary, _, err = command.read(ctx, locks)
+		summary, _, err = command.read(ctx, locks, int(command.Limit))
 		return err
 	})
 	if err != nil {
