@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/client"
+	"holdfast/internal/stores/raftstore/peers"
 	"holdfast/internal/test/netns"
 )
 
@@ -83,18 +85,29 @@ func (s *testbed) endedStreams() string {
 }
 
 // followPeerConnections returns a function that checks that no connection between nodes has closed
-// since its previous call. Unused connections are exempt, because pools close them after a minute.
+// since its previous call. Two kinds of connection close by design, and are exempt:
+//   - Pools close an unused connection after a minute.
+//   - A single RPC, such as a follower's periodic probe, closes its connection within peers.Timeout.
 func (s *testbed) followPeerConnections() (check func()) {
 	const unused = 45 * time.Second
-	before := s.peerConnections()
+	firstSeen := map[string]time.Time{}
+	var inUse []string
 	return func() {
-		after := s.peerConnections()
-		for connection, idle := range before {
-			if _, open := after[connection]; !open && idle < unused {
+		current := s.peerConnections()
+		for _, connection := range inUse {
+			if _, open := current[connection]; !open {
 				s.t.Errorf("the connection %s closed while it was in use", connection)
 			}
 		}
-		before = after
+		inUse = nil
+		seen := map[string]time.Time{} // omits closed connections, whose ports may be reused
+		for connection, idle := range current {
+			seen[connection] = cmp.Or(firstSeen[connection], time.Now())
+			if idle < unused && time.Since(seen[connection]) > peers.Timeout {
+				inUse = append(inUse, connection)
+			}
+		}
+		firstSeen = seen
 	}
 }
 
