@@ -118,6 +118,7 @@ func (s *stallable) sendUnlock(c *caller, version uint64) (status func() int) {
 func (s *stallable) overtake(first, second *caller, version uint64, lock string) int {
 	resume := s.network.Stall(first.conn)
 	unlocked := s.sendUnlock(first, version)
+	s.network.AwaitInput(first.conn)
 	locked := second.send(s.prefix+"lock", `"uid":"me","exp":60000,`+lock)
 	var status int
 	answered := make(chan struct{})
@@ -314,6 +315,7 @@ func TestRelockDoesNotConfirmAHoldThatExpiredWhileItWaited(t *testing.T) {
 	first, second := s.connect("stream"), s.connect("http/1.1")
 	resume := s.network.Stall(first.conn)
 	first.send("check", `"keys":"other"`)
+	s.network.AwaitInput(first.conn)
 	// The first grant of a server may be a relock, so it waits for the stalled connection.
 	locked := second.send("lock", `"uid":"me","keys":"k","exp":20`)
 	s.network.AwaitWaiter(nil)
@@ -340,6 +342,7 @@ func TestFailedSecondAttemptOfARelockHasAnUnknownOutcome(t *testing.T) {
 	first := s.connect("stream")
 	resume := s.network.Stall(first.conn)
 	first.send("unlock", fmt.Sprintf(`"uid":"me","tokens":[{"key":"k","version":%d}]`, version))
+	s.network.AwaitInput(first.conn)
 	var rejection struct{ Outcome string }
 	answered := make(chan struct{})
 	go func() {
@@ -362,6 +365,7 @@ func TestNewLockDoesNotWaitForOtherConnections(t *testing.T) {
 	resume := s.network.Stall(first.conn)
 	defer resume()
 	first.send("unlock", fmt.Sprintf(`"uid":"me","tokens":[{"key":"k","version":%d}]`, version))
+	s.network.AwaitInput(first.conn)
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)

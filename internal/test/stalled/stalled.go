@@ -17,10 +17,15 @@ type Network struct {
 	t       testing.TB
 	tracker *arrival.Tracker
 
-	mu sync.Mutex
-	// gates maps the address of each stalled client to a channel, which is closed when the stall
-	// ends.
-	gates map[string]chan struct{}
+	mu    sync.Mutex
+	gates map[string]*gate // by the address of the stalled client
+}
+
+// gate holds back the input of one connection.
+type gate struct {
+	reach   sync.Once
+	reached chan struct{} // closed when the first input has arrived
+	opened  chan struct{} // closed when the stall ends
 }
 
 // New returns a Network whose connections are tracked by tracker. It skips the test on systems
@@ -29,7 +34,7 @@ func New(t testing.TB, tracker *arrival.Tracker) *Network {
 	if runtime.GOOS != "linux" {
 		t.Skip("connections are tracked only on Linux")
 	}
-	return &Network{t: t, tracker: tracker, gates: map[string]chan struct{}{}}
+	return &Network{t: t, tracker: tracker, gates: map[string]*gate{}}
 }
 
 // Listener returns l with connections that can be stalled.
@@ -45,13 +50,32 @@ func (n *Network) Listener(l net.Listener) net.Listener {
 // Stall keeps the server from reading new data from the given client connection. The stall lasts
 // until the returned function is called.
 func (n *Network) Stall(client net.Conn) (resume func()) {
-	gate := make(chan struct{})
+	g := &gate{reached: make(chan struct{}), opened: make(chan struct{})}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.gates[client.LocalAddr().String()] = gate
-	resume = sync.OnceFunc(func() { close(gate) })
+	n.gates[client.LocalAddr().String()] = g
+	resume = sync.OnceFunc(func() { close(g.opened) })
 	n.t.Cleanup(resume)
 	return resume
+}
+
+// AwaitInput blocks until data from the given stalled client has reached the server. A completed
+// write does not imply that: even on loopback, the kernel may deliver a later write on another
+// connection first.
+func (n *Network) AwaitInput(client net.Conn) {
+	n.t.Helper()
+	select {
+	case <-n.gateOf(client.LocalAddr()).reached:
+	case <-time.After(time.Minute):
+		n.t.Fatal("the server received nothing from the stalled client")
+	}
+}
+
+// gateOf returns the gate for a client's address, or nil if that client was never stalled.
+func (n *Network) gateOf(client net.Addr) *gate {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.gates[client.String()]
 }
 
 // AwaitWaiter blocks until the server holds back a request. The server does that while it has yet
@@ -99,11 +123,9 @@ func (c conn) NetConn() net.Conn { return c.Conn }
 
 func (c conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.network.mu.Lock()
-	gate := c.network.gates[c.RemoteAddr().String()]
-	c.network.mu.Unlock()
-	if gate != nil && n > 0 {
-		<-gate
+	if g := c.network.gateOf(c.RemoteAddr()); g != nil && n > 0 {
+		g.reach.Do(func() { close(g.reached) })
+		<-g.opened
 	}
 	return n, err
 }
