@@ -1,6 +1,7 @@
 package history
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -109,5 +110,56 @@ func TestTimesAreInexactIfTheClockOfTheStoreIsSetDuringAHold(t *testing.T) {
 		if len(holds) != 3 {
 			t.Errorf("set by %v: got %d holds, want 3", by, len(holds))
 		}
+	}
+}
+
+// The grant, the reply to a release and the notification of an end reach the Recorder on different
+// goroutines.
+func TestHoldIsRecordedOnceInEveryOrderOfReports(t *testing.T) {
+	for order, want := range map[string]holdfast.End{
+		"grant expiry":              holdfast.EndExpired,
+		"expiry grant":              holdfast.EndExpired,
+		"expiry grant grant":        holdfast.EndExpired,
+		"force grant":               holdfast.EndForced,
+		"upgrade grant":             holdfast.EndUpgraded,
+		"notification grant grant":  holdfast.EndUnlocked,
+		"grant unlock notification": holdfast.EndUnlocked,
+		"grant notification unlock": holdfast.EndUnlocked,
+		"unlock grant notification": holdfast.EndUnlocked,
+		"unlock notification grant": holdfast.EndUnlocked,
+		"notification grant unlock": holdfast.EndUnlocked,
+		"notification unlock grant": holdfast.EndUnlocked,
+	} {
+		t.Run(order, func(t *testing.T) {
+			now := Timestamp{Monotonic: 1_900_000_000_000}
+			c := NewRecorder(1<<20, func() Timestamp { return now })
+			token := holdfast.Token{Key: "k", Version: uint64(now.Monotonic) * 1000}
+			ended := Ended{Released: idOfToken("a", token)}
+			for report := range strings.FieldsSeq(order) {
+				now.Monotonic += 10
+				switch report {
+				case "grant":
+					c.Locked(&holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("k"), Exp: time.Second}, []holdfast.Token{token}, time.Now(), time.Time{})
+				case "notification":
+					c.EndedElsewhere(ended, want, "")
+				default:
+					c.Ended([]Ended{ended}, want, "", "")
+				}
+			}
+			now.Monotonic += 100
+			holdsFrom := func(from time.Time) []holdfast.PastHold {
+				page, err := NewPage(holdfast.HistoryRequest{Key: "k", From: from}, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return c.Read(page, c.BeginScan()).Holds
+			}
+			if got := holdsFrom(time.Time{}); len(got) != 1 || got[0].End != want {
+				t.Errorf("got %+v, want one hold with the end %q", got, want)
+			}
+			if got := holdsFrom(timeOf(now.Time() - 50)); len(got) > 0 {
+				t.Errorf("got %+v, want no holder after the end", got)
+			}
+		})
 	}
 }

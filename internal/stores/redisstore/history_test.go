@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/jobs"
 	"holdfast/internal/test/redistest"
 )
 
@@ -344,5 +345,23 @@ func TestWaitBeganAtAnotherServer(t *testing.T) {
 	h, err := other.History(t.Context(), holdfast.HistoryRequest{Key: "x"}, nil)
 	if err != nil || h.Holds[0].UID != "b" || h.Holds[0].Waited < before {
 		t.Errorf("got %+v, %v, want that b has waited for %v or more", h.Holds, err, before)
+	}
+}
+
+// A server learns twice that it has unlocked the lock of a job run: from the reply, and from the
+// notification that Redis sends to all servers.
+func TestHistoryListsEachJobRunOnce(t *testing.T) {
+	s := openOver(t, redistest.Start(t).URL())
+	const runs = 400
+	uid := jobs.RunUID("host/1/a")
+	for range runs {
+		token := lock(t, s, uid, "report", time.Minute)
+		if _, err := s.Unlock(t.Context(), holdfast.UnlockRequest{UID: uid, Tokens: []holdfast.Token{token}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h, err := s.History(t.Context(), holdfast.HistoryRequest{Key: "report", Limit: 2 * runs}, nil)
+	if err != nil || len(h.Holds) != runs {
+		t.Errorf("got %d holds and the error %v, want %d holds", len(h.Holds), err, runs)
 	}
 }
