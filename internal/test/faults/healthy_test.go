@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"holdfast/client"
-	"holdfast/internal/stores/raftstore/peers"
 	"holdfast/internal/test/netns"
 )
 
@@ -85,11 +84,13 @@ func (s *testbed) endedStreams() string {
 }
 
 // followPeerConnections returns a function that checks that no connection between nodes has closed
-// since its previous call. Two kinds of connection close by design, and are exempt:
+// since its previous call. Three kinds of connection close by design, and are exempt:
 //   - Pools close an unused connection after a minute.
 //   - A single RPC, such as a follower's periodic probe, closes its connection within peers.Timeout.
+//   - If a request takes an idle connection while it dials, the new connection may never carry a
+//     request. The leader then closes it after the header timeout of 10 s.
 func (s *testbed) followPeerConnections() (check func()) {
-	const unused = 45 * time.Second
+	const unused, shortLived = 45 * time.Second, 15 * time.Second
 	firstSeen := map[string]time.Time{}
 	var inUse []string
 	return func() {
@@ -103,7 +104,7 @@ func (s *testbed) followPeerConnections() (check func()) {
 		seen := map[string]time.Time{} // omits closed connections, whose ports may be reused
 		for connection, idle := range current {
 			seen[connection] = cmp.Or(firstSeen[connection], time.Now())
-			if idle < unused && time.Since(seen[connection]) > peers.Timeout {
+			if idle < unused && time.Since(seen[connection]) > shortLived {
 				inUse = append(inUse, connection)
 			}
 		}
