@@ -163,3 +163,20 @@ func TestHoldIsRecordedOnceInEveryOrderOfReports(t *testing.T) {
 		})
 	}
 }
+
+// A failover of the store can bring back a hold that was unlocked.
+func TestExpiryAfterALostUnlockIsRecorded(t *testing.T) {
+	now := Timestamp{Monotonic: 1_900_000_000_000}
+	c := NewRecorder(1<<20, func() Timestamp { return now })
+	ended := []Ended{{Released: holdfast.Released{Key: "k", UID: "a", Version: 7}}}
+	c.Ended(ended, holdfast.EndUnlocked, "", "")
+	now.Monotonic += 1000
+	c.Ended(ended, holdfast.EndExpired, "", "")
+	page, err := NewPage(holdfast.HistoryRequest{Key: "k"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Read(page, 0).Holds; len(got) != 2 || got[0].End != holdfast.EndExpired {
+		t.Errorf("got %+v, want the expiry and the unlock", got)
+	}
+}
