@@ -15,7 +15,10 @@ export function connectTCP(url: URL, lookup: Lookup | undefined): Socket {
   return builtin("net")!.connect({ host: hostOf(url), port: Number(url.port || defaultPort(url)), lookup });
 }
 
-/** Starts TLS on a connection to the server at `url`. */
+/**
+ * Starts TLS on a connection to the server at `url`. `socket` must be connected: Node replaces a
+ * socket's handle when it tries the next address, and crashes if TLS already uses that handle.
+ */
 export function startTLS(url: URL, socket: Socket): Socket {
   const host = hostOf(url);
   return builtin("tls")!.connect({ socket, host, servername: builtin("net")!.isIP(host) ? "" : host });
