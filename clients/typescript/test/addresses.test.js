@@ -102,6 +102,15 @@ suite("addresses", { timeout: 120_000, skip }, () => {
     assert.ok(at[two].requests.length > 0);
   });
 
+  test("clients that are created for a single request share their HTTP connections", async (t) => {
+    const { url, at, token } = await serveAt(t, [one]);
+    resolve(t, [one]);
+    let connections = 0;
+    at[one].server.on("connection", () => connections++);
+    for (let i = 0; i < 20; i++) await new Holdfast(url, { token, headers: { "request-id": String(i) } }).withLock("x", () => {});
+    assert.ok(connections < 10, `20 clients opened ${connections} connections`);
+  });
+
   test("a new client waits for a lookup that takes longer than a request may", async (t) => {
     const { url, token } = await serveAt(t, [one]);
     t.mock.method(dns, "lookup", (_, __, callback) => void setTimeout(callback, 5_500, null, [{ address: one, family: 4 }]).unref());
