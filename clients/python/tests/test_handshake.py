@@ -1,0 +1,70 @@
+"""Which failures of the TLS handshake the client retries."""
+
+import asyncio
+import socket
+import ssl
+import subprocess
+import tempfile
+import unittest
+
+from holdfast_lock import AsyncClient, Client, Unavailable
+
+from .harness import BINARY, Proxy, Server
+
+
+def check(kind, url, tls):
+    """Makes a call with a client of the given class."""
+    result = kind(url, tls=tls, patience=30).check("a")
+    return asyncio.run(result) if kind is AsyncClient else result
+
+
+class ClosingProxy(Proxy):
+    """Closes its first connections in the middle of the handshake."""
+
+    def _accept(self):
+        for _ in range(3):
+            client, _ = self.listener.accept()
+            with client:
+                if self.closing:
+                    return
+                client.shutdown(socket.SHUT_WR)
+                while client.recv(1 << 16):
+                    pass
+        super()._accept()
+
+
+class HandshakeTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        certs = cls.enterClassContext(tempfile.TemporaryDirectory())
+        for arguments in ["ca"], ["server", "server", "127.0.0.1"]:
+            command = [BINARY, "cert", *arguments, "--dir", certs]
+            subprocess.run(command, check=True, capture_output=True)
+        cls.server = Server(
+            *("-N", "--tls-cert", f"{certs}/server.pem"),
+            *("--tls-key", f"{certs}/server-key.pem"),
+        )
+        cls.addClassCleanup(cls.server.remove)
+        cls.tls = ssl.create_default_context(cafile=f"{certs}/ca.pem")
+
+    def url_of(self, proxy):
+        self.addCleanup(proxy.close)
+        return proxy.url.replace("http:", "https:")
+
+    def test_closed_connection_is_retried(self):
+        for kind in Client, AsyncClient:
+            with self.subTest(kind):
+                url = self.url_of(ClosingProxy(self.server.port))
+                self.assertFalse(check(kind, url, self.tls))
+
+    def test_wrong_ca_or_scheme_is_not_retried(self):
+        plain = Server()
+        self.addCleanup(plain.remove)
+        untrusting = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        for server, hint in (self.server, "HOLDFAST_CA"), (plain, "http://"):
+            for kind in Client, AsyncClient:
+                with self.subTest(kind, hint=hint):
+                    proxy = Proxy(server.port)
+                    with self.assertRaisesRegex(Unavailable, hint):
+                        check(kind, self.url_of(proxy), untrusting)
+                    self.assertEqual(proxy.accepted, 1)
