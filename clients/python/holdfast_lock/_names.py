@@ -9,6 +9,8 @@ import codecs
 import copy
 import encodings.idna  # noqa: F401, since a signal may interrupt its import
 import socket
+import sys
+from collections.abc import Callable
 from typing import Any
 
 from . import _clock
@@ -33,7 +35,20 @@ def look_up(server: Server) -> list[Any]:
     """Resolves a server's host, and returns getaddrinfo's result."""
     host = server.address or server.host
     # The arguments are positional because Eventlet names them differently.
-    return socket.getaddrinfo(host, server.port, 0, socket.SOCK_STREAM)
+    return _resolver()(host, server.port, 0, socket.SOCK_STREAM)
+
+
+def _resolver() -> Callable[..., list[Any]]:
+    """Returns the getaddrinfo function to use.
+
+    After gevent's patch_all(thread=False), lookups run in real threads.
+    gevent's getaddrinfo would leak the descriptors of an event loop in each.
+    """
+    resolver: Callable[..., list[Any]] = socket.getaddrinfo
+    monkey = sys.modules.get("gevent.monkey")
+    if monkey and not monkey.is_module_patched("threading"):
+        resolver = monkey.get_original("socket", "getaddrinfo")
+    return resolver
 
 
 def addresses_in(found: list[Any]) -> list[str]:

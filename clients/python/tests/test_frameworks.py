@@ -133,6 +133,30 @@ except Lost:
         )
         self.assertEqual((result.stdout, result.stderr), ("100\n", ""))
 
+    @needs("gevent")
+    def test_lookups_leak_no_files_if_gevent_leaves_threads_unpatched(self):
+        result = self.run_program(
+            """
+from gevent import monkey
+monkey.patch_all(thread=False)
+import os, time
+from holdfast_lock import Client
+from holdfast_lock._names import Name
+name = Name(Client("localhost")._settings.servers[0])
+def files_after_lookup():
+    name.found = []
+    name.refresh()
+    while seconds := name.poll():
+        time.sleep(seconds)
+    name.result()
+    return len(os.listdir("/dev/fd"))
+time.sleep(0.01)  # creates the main thread's event loop
+counts = [files_after_lookup() for _ in range(10)]
+print(counts[-1] - counts[0])
+"""
+        )
+        self.assertEqual((result.stdout, result.stderr), ("0\n", ""))
+
     @needs("uvloop")
     def test_uvloop_cancels_a_block_whose_hold_is_lost(self):
         result = self.run_program(
