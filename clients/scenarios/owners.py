@@ -57,11 +57,11 @@ class Command(Driver):
 
     WORDS = {0: "did", 1: "failed", 75: "locked", 76: "lost", 77: "done"}
 
-    def __init__(self, url, key, done):
+    def __init__(self, url, key, done, env):
         command = "echo run works; read status; exit $status"
         options = ["-q", "-k", key, "--done", f"{done}ms"]
         super().__init__(
-            [BINARY, "run", *options, "--", "sh", "-c", command], url
+            [BINARY, "run", *options, "--", "sh", "-c", command], url, env=env
         )
 
     def _read(self):

@@ -52,6 +52,9 @@ The runner executes the remaining steps itself:
                     with a short timeout, and waits until it is retried
     crowd KEY N     starts N more owners in the driver that wait for the key
     client files N  limits the driver to N open files
+    name ADDRESS…   sets the addresses of the host name of the `named` setup
+    proxy move ADDRESS
+                    closes all connections, and listens only at this address
 
 The first line of a scenario may select a setup:
 
@@ -60,6 +63,9 @@ The first line of a scenario may select a setup:
                     an http:// URL
     http            the server rejects streams, so calls use plain HTTP
     busy            like http, and the server rejects a fourth waiting request
+    named HOST      the driver, `run` and the runner's own synchronous client
+                    reach the proxy by this host name. The scenario runs with
+                    and without TLS, each time in a private network.
 """
 
 import json
@@ -81,6 +87,7 @@ from pathlib import Path
 HERE = Path(__file__).parent
 sys.path[:0] = [str(HERE.parent / "python")]
 
+import network  # noqa: E402
 from holdfast_lock import Client  # noqa: E402
 from owners import TIMEOUT, Command, Driver  # noqa: E402
 from tests.harness import BINARY, Proxy, Server, eventually  # noqa: E402
@@ -112,6 +119,8 @@ SETUPS = {
     "tls": DISK,
     "http": ["-N", *ONE_STREAM],
     "busy": [*DISK, *ONE_STREAM, *BUSY],
+    # A server that listens only on loopback rejects other host names.
+    "named": ["-N", "-H", "0.0.0.0", "--insecure"],
 }
 
 SEATS = """
@@ -128,7 +137,7 @@ class Scenario:
 
     def __init__(self, command, peer, lines):
         self.lines = lines
-        setup = lines[0]
+        setup, *options = lines[0].split()
         self.server = Server(*SETUPS.get(setup, ["-N"]))
         self.proxy = Proxy(self.server.port)
         self.locks = Client(self.server.url)
@@ -137,6 +146,9 @@ class Scenario:
         if setup in ("http", "busy"):
             self.request("GET", "/events").getresponse()
         env = self.prepare_tls() if setup == "tls" else {}
+        self.run_env = {}  # overrides the settings of `holdfast run`
+        if setup == "named":
+            env = self.run_env = self.prepare_name(*options)
         self.driver = Driver(command, self.proxy.url, self.seats, env)
         self.peer = peer
         self.others = {}  # single-owner processes, by owner name
@@ -149,9 +161,9 @@ class Scenario:
         connection.request(method, path, body and json.dumps(body))
         return connection
 
-    def prepare_tls(self):
+    def prepare_tls(self, *names):
         """Creates certificates, and returns the driver's environment."""
-        for arguments in ["ca"], ["server", "server", "127.0.0.1"]:
+        for arguments in ["ca"], ["server", "server", "127.0.0.1", *names]:
             subprocess.run(
                 [BINARY, "cert", *arguments],
                 cwd=self.server.directory,
@@ -165,6 +177,18 @@ class Scenario:
             "HOLDFAST_CA": self.ca,
             "NODE_EXTRA_CA_CERTS": self.ca,
         }
+
+    def prepare_name(self, host, scheme):
+        """Makes the clients use a host name, and returns their environment."""
+        self.host = host
+        env, context = {}, None
+        if scheme == "https":
+            env = self.prepare_tls(host)
+            self.secure()
+            context = ssl.create_default_context(cafile=self.ca)
+        url = self.proxy.url.replace("http://127.0.0.1", f"{scheme}://{host}")
+        self.locks = Client(url, tls=context)
+        return {**env, "HOLDFAST_SERVER": url}
 
     def run(self):
         try:
@@ -191,7 +215,9 @@ class Scenario:
         if special:
             special(verb, *arguments)
         elif subject == "run" and verb == "once":
-            self.others["run"] = Command(self.server.url, *arguments)
+            self.others["run"] = Command(
+                self.server.url, *arguments, self.run_env
+            )
         elif verb in COMMANDS:
             if verb == "hold":
                 self.keys[subject] = arguments[0]
@@ -260,9 +286,16 @@ class Scenario:
         for number in range(int(count)):
             self.driver.write(f"crowd-{number} hold {key}")
 
-    def do_proxy(self, verb, key=None):
+    def do_name(self, *addresses):
+        network.set_addresses(self.host, addresses)
+
+    def do_proxy(self, verb, argument=None):
         if verb == "time-out":
-            self.time_out(key)
+            self.time_out(argument)
+        elif verb == "move":
+            _, port = self.proxy.listener.getsockname()
+            self.proxy.close()
+            self.proxy = Proxy(self.server.port, (argument, port))
         else:
             self.proxy.cut()
 
@@ -330,6 +363,11 @@ def scenarios():
             lines.append(line.strip())
         elif line:
             lines = found[line] = []
+    for name, (first, *rest) in list(found.items()):
+        if first.startswith("named "):
+            del found[name]
+            for scheme in "http", "https":
+                found[f"{name} ({scheme})"] = [f"{first} {scheme}", *rest]
     return found
 
 
@@ -340,14 +378,28 @@ def create_seats(path):
 
 
 def main(command):
+    if command[0] == "--one":  # the runner calls itself in a private network
+        print(Scenario(*json.loads(command[1])).run() or "", end="")
+        return
+
     peer = command
     if command[0] == "--peer":
         peer, command = shlex.split(command[1]), command[2:]
 
     def run(lines):
+        if lines[0].startswith("named "):
+            scenario = json.dumps([command, peer, lines])
+            return network.run([sys.executable, __file__, "--one", scenario])
         return Scenario(command, peer, lines).run()
 
     found = scenarios()
+    if not network.is_available() and not os.environ.get("HOLDFAST_TEST_ALL"):
+        print("scenarios with host names are skipped: they need namespaces")
+        found = {
+            name: lines
+            for name, lines in found.items()
+            if not lines[0].startswith("named ")
+        }
     failed = 0
     with ThreadPoolExecutor(AT_ONCE) as pool:
         for name, why in zip(found, pool.map(run, found.values())):
