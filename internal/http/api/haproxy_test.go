@@ -31,6 +31,8 @@ func (s *testServer) behindHAProxy(without string) *testServer {
 	for i := range 3 {
 		config = strings.Replace(config, fmt.Sprintf("10.0.0.%d:3000 check", i+1), s.Address+" check inter 50ms", 1)
 	}
+	// The interval is also the default timeout of a check, and failed checks close connections.
+	config = strings.Replace(config, "option httpchk\n", "option httpchk\ntimeout check 1m\n", 1)
 	if without != "" && !strings.Contains(config, without) {
 		s.T.Fatalf("the sample has no %q", without)
 	}
