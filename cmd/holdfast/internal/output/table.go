@@ -5,49 +5,98 @@ package output
 import (
 	"bufio"
 	"fmt"
-	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 	"unicode"
+
+	"holdfast/internal/platform/lists"
 )
 
-// Table prints rows to stdout. On a terminal it prints a heading and aligns the columns. Otherwise
-// it omits the heading and separates the columns with tabs.
+// TableFlags holds the flags of a command that prints a table.
+type TableFlags struct {
+	Wide bool `help:"Print every column in full, even if the lines do not fit the terminal."`
+}
+
+// Table prints rows to stdout. On a terminal it prints a heading, aligns the columns and fits them
+// to the terminal's width. Otherwise it prints every cell in full, separated by tabs, and ignores
+// the column descriptions.
 type Table struct {
-	Human bool // true if stdout is a terminal
-	out   interface {
-		io.Writer
-		Flush() error
+	Human bool   // true if stdout is a terminal
+	Hint  string // printed to stderr below a table that had to be shortened
+
+	out     *bufio.Writer
+	wide    bool
+	width   int // of the terminal, or 0 if unknown
+	columns []Column
+	rows    [][]string // collected only on a terminal
+}
+
+// NewTable returns a table with the given columns. The caller must call [Table.Flush].
+func (f TableFlags) NewTable(columns ...Column) *Table {
+	return &Table{
+		Human: StdoutIsTerminal(), Hint: "shortened to fit; --wide prints everything",
+		out: bufio.NewWriter(os.Stdout), wide: f.Wide, width: Width(os.Stdout), columns: columns,
 	}
 }
 
-// NewTable returns a table with the given column headings. The caller must call [Table.Flush].
-func NewTable(heading ...string) *Table {
-	if !StdoutIsTerminal() {
-		return &Table{out: bufio.NewWriter(os.Stdout)}
-	}
-	t := &Table{Human: true, out: tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)}
-	t.Row(heading...)
-	return t
+// NewTable returns a table whose columns are always printed in full.
+func NewTable(headings ...string) *Table {
+	return TableFlags{}.NewTable(lists.Map(headings, func(heading string) Column { return Column{Heading: heading} })...)
 }
 
 // Row adds a row. Cells that contain unprintable characters are quoted. On a terminal, cells with
-// leading or trailing spaces are quoted too, because the spaces would be invisible.
+// leading or trailing spaces are quoted too.
 func (t *Table) Row(cells ...string) {
-	for i, cell := range cells {
-		cells[i] = Printable(cell)
-		if t.Human && cells[i] == cell && strings.TrimSpace(cell) != cell {
-			cells[i] = strconv.Quote(cell)
-		}
+	if t.Human {
+		t.rows = append(t.rows, lists.Map(cells, visible))
+		return
 	}
-	fmt.Fprintln(t.out, strings.Join(cells, "\t"))
+	fmt.Fprintln(t.out, strings.Join(lists.Map(cells, Printable), "\t"))
 }
 
-// Flush writes the buffered rows to stdout.
-func (t *Table) Flush() error { return t.out.Flush() }
+// Drops reports whether the rows added so far leave no room for one of the named columns.
+func (t *Table) Drops(headings ...string) bool {
+	return t.Human && slices.ContainsFunc(t.layout().columns, func(c *placedColumn) bool {
+		return c.dropped && slices.Contains(headings, c.Heading)
+	})
+}
+
+func (t *Table) layout() *layout {
+	l := newLayout(t.columns, t.rows)
+	if !t.wide {
+		l.fit(t.width)
+	}
+	return l
+}
+
+// Flush writes the table to stdout. It must be called once, after the last row.
+func (t *Table) Flush() error {
+	if !t.Human {
+		return t.out.Flush()
+	}
+	l := t.layout()
+	for _, line := range l.lines(len(t.rows)) {
+		fmt.Fprintln(t.out, line)
+	}
+	err := t.out.Flush()
+	if t.Hint != "" && l.isShortened() {
+		Say("%s", t.Hint)
+	}
+	return err
+}
+
+// visible is like [Printable], but also quotes text with leading or trailing spaces, which would be
+// invisible on a terminal.
+func visible(text string) string {
+	printable := Printable(text)
+	if printable == text && strings.TrimSpace(text) != text {
+		return strconv.Quote(text)
+	}
+	return printable
+}
 
 // Printable quotes the text if it contains control or invisible characters, and otherwise returns
 // it unchanged. Such characters could break the line, control the terminal, or make two different

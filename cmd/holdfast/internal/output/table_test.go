@@ -22,9 +22,9 @@ func TestPrintableQuotesInvisibleCharacters(t *testing.T) {
 
 // Programs that read the output must get the key unchanged.
 func TestOuterSpacesAreQuotedOnATerminal(t *testing.T) {
-	for human, want := range map[bool]string{true: "\" a\"\tb c\n", false: " a\tb c\n"} {
+	for human, want := range map[bool]string{true: "KEY   NOTE\n\" a\"  b c\n", false: " a\tb c\n"} {
 		var out bytes.Buffer
-		table := &Table{Human: human, out: bufio.NewWriter(&out)}
+		table := &Table{Human: human, out: bufio.NewWriter(&out), columns: []Column{{Heading: "KEY"}, {Heading: "NOTE"}}}
 		table.Row(" a", "b c")
 		if err := table.Flush(); err != nil || out.String() != want {
 			t.Errorf("human %v: got %q, %v, want %q", human, out.String(), err, want)

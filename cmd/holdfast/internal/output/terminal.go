@@ -1,6 +1,10 @@
 package output
 
-import "os"
+import (
+	"os"
+
+	"golang.org/x/term"
+)
 
 // IsTerminal reports whether file is a terminal. It treats any character device other than
 // /dev/null as one.
@@ -11,6 +15,16 @@ func IsTerminal(file *os.File) bool {
 	}
 	null, err := os.Stat(os.DevNull)
 	return err != nil || !os.SameFile(info, null)
+}
+
+// Width returns the number of columns of a terminal. It returns 0 if file is not a terminal or its
+// size is unknown.
+func Width(file *os.File) int {
+	width, _, err := term.GetSize(int(file.Fd()))
+	if err != nil {
+		return 0
+	}
+	return width
 }
 
 // StdoutIsTerminal reports whether stdout is a terminal.
