@@ -58,6 +58,7 @@ Examples:
 }
 
 func (c *Force) Run() error {
+	warnIfWildcard(string(c.UIDPrefix))
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		if c.UIDPrefix != "" {
 			released, err := c.releaseOwners(ctx, locks)

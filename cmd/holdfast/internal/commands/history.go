@@ -80,6 +80,7 @@ func (c *History) request() holdfast.HistoryRequest {
 }
 
 func (c *History) Run() error {
+	warnIfWildcard(c.Prefix)
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		req := c.request()
 		history, covered, err := readMergedHistory(ctx, c.Flags, locks, req, int(c.Limit))

@@ -17,6 +17,13 @@ func printTokens(tokens []holdfast.Token) error {
 	return nil
 }
 
+// warnIfWildcard prints a warning if the user seems to have used "*" as a wildcard in prefix.
+func warnIfWildcard(prefix string) {
+	if warning := settings.WildcardWarning(prefix); warning != "" {
+		say("%s", warning)
+	}
+}
+
 func plainTokens(tokens []settings.Token) []holdfast.Token {
 	var plain []holdfast.Token // nil if there are none
 	for _, t := range tokens {

@@ -44,6 +44,7 @@ Examples:
 
 // Run prints events until it is interrupted by a signal.
 func (c *Watch) Run() error {
+	warnIfWildcard(c.Prefix)
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		events, err := locks.Watch(ctx, holdfast.WatchRequest{Prefix: c.Prefix, UID: string(c.UID), After: c.After})
 		if err != nil {
