@@ -84,8 +84,9 @@ class Database:
     def _reject_autocommit(self, autocommit: object) -> None:
         if autocommit is True:
             raise RuntimeError(
-                "the connection is in autocommit, where a later owner can "
-                "come between the check and a write: set autocommit to False"
+                "the connection is in autocommit mode, so another owner could "
+                "write between the fencing check and your write: set "
+                "autocommit to False"
             )
 
     def _require_transaction(self) -> None:
@@ -95,8 +96,8 @@ class Database:
 
 def ended() -> OutcomeUnknown:
     return OutcomeUnknown(
-        "the transaction has ended before the end of its block, so what came "
-        "later was not protected: leave the commit to fence.transaction"
+        "the transaction ended inside the block, so later statements were "
+        "not protected: leave the commit to fence.transaction"
     )
 
 
@@ -150,9 +151,9 @@ class Postgres(Database):
                 ) from error
         if self.db.info.transaction_status == self._FAILED:
             raise RolledBack(
-                "a statement has failed, so PostgreSQL writes nothing of its "
-                "transaction: let the exception leave the block, or put the "
-                "statement into a SAVEPOINT"
+                "a statement failed, so PostgreSQL rolls back the whole "
+                "transaction: do not catch the exception inside the block, "
+                "or wrap the statement in a SAVEPOINT"
             )
         self._require_transaction()
 

@@ -25,8 +25,8 @@ def database_of(db: Any) -> Database:
         if package in _DRIVERS:
             return _DRIVERS[package](db)
     raise TypeError(
-        f"a connection of SQLAlchemy, Django, {', '.join(_DRIVERS)} is "
-        f"needed, not {db!r}"
+        f"db: must be a connection from a supported library (SQLAlchemy, "
+        f"Django, {', '.join(_DRIVERS)}), not {db!r}"
     )
 
 
@@ -66,7 +66,7 @@ class Transaction:
                 raise
             raise OutcomeUnknown(
                 "the connection ended during the commit, so the transaction "
-                f"may have been written, or not: {error}"
+                f"may or may not have been committed: {error}"
             ) from error
 
     def _commit(self) -> None:
@@ -156,7 +156,7 @@ def _reject_async(db: Any) -> None:
     commit = getattr(db, "commit", None)
     if inspect.iscoroutinefunction(commit) or hasattr(db, "run_sync"):
         raise TypeError(
-            f"{db!r} is for coroutines: use an ordinary connection, in "
+            f"{db!r} is asynchronous: use a synchronous connection in "
             "asyncio.to_thread"
         )
 
@@ -165,5 +165,5 @@ def _reject_busy(busy: bool) -> None:
     if busy:
         raise RuntimeError(
             "the connection is in a transaction: commit it or roll it back "
-            "first, since what it has read may be out of date"
+            "first, because it may have read stale data"
         )

@@ -52,8 +52,8 @@ class Grant:
             if self._unlock is not None:
                 self._unlock(self)
             raise TypeError(
-                "lock() is not for a `with` block, since nothing extends what "
-                "it returns: use hold(). The keys are released"
+                "lock() cannot be used in a `with` block, because it does not "
+                "renew the lock: use hold(). The keys have been released"
             )
 
         __aenter__ = __enter__

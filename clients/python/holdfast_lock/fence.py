@@ -85,8 +85,8 @@ def transaction(
             for token in tokens:
                 if not transaction.database.store_version(token):
                     raise Stale(
-                        f'key "{token.key}": version {token.version} is older '
-                        "than the newest seen"
+                        f'key "{token.key}": fencing token {token.version} is '
+                        "stale: the database has seen a newer one"
                     )
             yield transaction.work()
             transaction.commit()
@@ -113,8 +113,8 @@ def _reject_shared(held: Held) -> None:
     for key in held._lease.keys:
         if key["mode"] != "exclusive":
             raise Invalid(
-                f'key "{key["key"]}" is shared: its owners have different '
-                "versions, and the newest would shut out the others"
+                f'key "{key["key"]}" is shared, so its owners have different '
+                "fencing tokens: pass only exclusive keys"
             )
 
 
@@ -126,15 +126,15 @@ def _normalize(tokens: Iterable[Any]) -> list[Token]:
     for token in tokens:
         if not isinstance(token, Token):
             raise TypeError(
-                "what hold() or lock() has returned is needed, or its tokens, "
+                "expected the result of hold() or lock(), or its lock tokens, "
                 f"not {token!r}"
             )
         key, version = text("key", token.key), token.version
         if type(version) is not int or not 0 < version < _VERSION_END:
-            raise Invalid(f'key "{key}": no grant has version {version!r}')
+            raise Invalid(f'key "{key}": invalid fencing token {version!r}')
         if versions.setdefault(key, version) != version:
-            raise Invalid(f'key "{key}" appears with different versions')
+            raise Invalid(f'key "{key}" appears with different fencing tokens')
     if not versions:
-        raise Invalid("at least one token is needed")
+        raise Invalid("at least one lock token is needed")
     ordered = sorted(versions.items(), key=lambda item: item[0].encode())
     return [Token(key, version) for key, version in ordered]

@@ -235,10 +235,10 @@ class SQLiteTest(FenceCase, unittest.TestCase):
     def test_tokens_are_checked(self):
         for words, tokens in (
             ("at least one", []),
-            ("no grant has version 0", token(0)),
-            ("no grant has version '17'", token("17")),
-            ("no grant has version", token(1 << 53)),
-            ("different versions", [token(1), token(2)]),
+            ("invalid fencing token 0", token(0)),
+            ("invalid fencing token '17'", token("17")),
+            ("invalid fencing token", token(1 << 53)),
+            ("different fencing tokens", [token(1), token(2)]),
             ("not 'account/1'", ["account/1"]),
             ("not 7", 7),
         ):
@@ -304,7 +304,7 @@ class PostgresCase(FenceCase):
         other.close()
 
     def test_commit_after_a_failed_statement_is_an_error(self):
-        with self.assertRaisesRegex(fence.RolledBack, "statement has failed"):
+        with self.assertRaisesRegex(fence.RolledBack, "statement failed"):
             with fence.transaction(self.db, token(18)) as cursor:
                 self.put(cursor, 1)
                 with contextlib.suppress(self.driver().Error):

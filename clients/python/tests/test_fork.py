@@ -67,7 +67,7 @@ class ForkTest(TestCase):
             busy = self.locks.lock("changing/1")
 
         def work():
-            with self.assertRaisesRegex(Error, "the parent of this process"):
+            with self.assertRaisesRegex(Error, "the parent process"):
                 next(events)
             return True
 

@@ -375,7 +375,7 @@ class DecoratorTest(OnceCase):
             ("done: .*'1h'", {"key": "k", "done": "1h"}),
             (r"7 \(int\)", {"key": 7, "done": 60}),
             ("a str, not Key", {"key": Key("k", "shared"), "done": 60}),
-            ("513 bytes; at most 512", {"key": "ü" * 254, "done": 60}),
+            ("513 bytes .* at most 512", {"key": "ü" * 254, "done": 60}),
             ("'ttl'.*exp", {"key": "k", "done": 60, "ttl": 1}),
         ):
             for client in self.locks, AsyncClient(self.server.url):

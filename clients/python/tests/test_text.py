@@ -150,8 +150,8 @@ class KeyTypesTest(TestCase, unittest.IsolatedAsyncioTestCase):
                 (lambda: locks.force(["a"]), r"key: .* \(list\)"),
                 (lambda: locks.history(["a"]), r"key: .* \(list\)"),
                 (lambda: locks.list({"a"}), r"prefix: .* \(set\)"),
-                (lambda: locks.slot(["a", "b"], 2), "a slot has one key"),
-                (lambda: locks.slot(Key("a"), 2), "a slot has one key"),
+                (lambda: locks.slot(["a", "b"], 2), "one str for a slot"),
+                (lambda: locks.slot(Key("a"), 2), "one str for a slot"),
                 (lambda: Path(7, "src"), r"root: .* not 7 \(int\)"),
             ]
             for call, words in cases:

@@ -153,8 +153,8 @@ export class Election {
     this.#briefTerms = took < briefWork ? this.#briefTerms + 1 : 0;
     if (this.#briefTerms < briefTerms || this.#warned) return;
     this.#warned = true;
-    const problem = `the work of lead for key ${JSON.stringify(this.#key)} returns immediately, so every candidate runs it again and again`;
-    warn(`${problem}: it should last until its signal is aborted`);
+    const problem = `the function passed to lead for key ${JSON.stringify(this.#key)} returns immediately, so every candidate runs it again and again`;
+    warn(`${problem}: keep it running until its signal is aborted`);
   }
 }
 

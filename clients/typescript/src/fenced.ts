@@ -49,7 +49,7 @@ export async function fenced<T>(
   { database = "postgresql", idle = defaultIdle }: FencedOptions = {},
 ): Promise<T> {
   const shown = normalTokens(tokens);
-  if (!Number.isInteger(idle) || idle < 1) throw new HoldfastError("invalid", "idle: must be a whole number of ms from 1 on");
+  if (!Number.isInteger(idle) || idle < 1) throw new HoldfastError("invalid", "idle: must be a positive whole number of milliseconds");
   if (typeof connection !== "function") return onClient(connection, (run) => transact(run, shown, work, idle));
   if (database === "sqlite") return transactSQLite(connection, shown, work);
   // After a failed statement, PostgreSQL refuses all but a COMMIT, which then rolls back. Not each driver passes that on.
@@ -70,7 +70,7 @@ async function transact<T>(run: RunStatement, tokens: readonly Token[], work: ()
   });
   await run("COMMIT", []).catch((error: unknown) => {
     if (error instanceof FenceError || isRefusal(error)) throw error;
-    throw new FenceError("in_doubt", "the connection broke during the commit: the data may have been written, or not", error);
+    throw new FenceError("in_doubt", "the connection broke during the commit: the data may or may not have been written", error);
   });
   return result;
 }
@@ -104,7 +104,7 @@ function isRefusal(error: unknown): boolean {
 }
 
 function rolledBack(cause?: unknown): never {
-  throw new FenceError("rolled_back", "nothing was written, since the transaction had failed before its commit", cause);
+  throw new FenceError("rolled_back", "nothing was written, because the transaction failed before the commit", cause);
 }
 
 /** Why the connections of clients have ended. */
@@ -127,7 +127,7 @@ function watch(client: PostgresClient): { why?: unknown } {
 /** Calls `use` with a function that runs statements on a client of `pg`. */
 async function onClient<T>(client: PostgresClient, use: (run: RunStatement) => Promise<T>): Promise<T> {
   if ("totalCount" in client) {
-    throw new HoldfastError("invalid", "a pool has many connections: pass the client that `await pool.connect()` returns");
+    throw new HoldfastError("invalid", "a transaction needs a single connection, not a pool: pass the client that `await pool.connect()` returns");
   }
   const connection = watch(client);
   let nested = false; // there was a transaction already
@@ -141,7 +141,7 @@ async function onClient<T>(client: PostgresClient, use: (run: RunStatement) => P
       const { command, rowCount } = await client.query(statement, [...values]);
       if (statement === "COMMIT" && command !== "COMMIT") rolledBack();
       if (statement === "BEGIN" && nested) {
-        throw new HoldfastError("invalid", "the client is in a transaction already, which may have read old data");
+        throw new HoldfastError("invalid", "the database client is already in a transaction, which may have read stale data: commit it or roll it back first");
       }
       return rowCount;
     });
@@ -164,7 +164,7 @@ export function fencedSync<T>(database: SQLiteDatabase, tokens: Token | readonly
     for (const token of shown) checkChanged(token, database.prepare(updateVersion("?", "?")).run(token.key, token.version).changes);
     const result = work();
     if (typeof (result as { then?: unknown } | undefined)?.then === "function") {
-      throw new HoldfastError("invalid", "work: returns a promise, and would go on after the end of the transaction");
+      throw new HoldfastError("invalid", "work: must be synchronous with this database, because a promise would continue after the transaction ends");
     }
     database.exec("COMMIT");
     return result;

@@ -19,7 +19,7 @@ let evicted: Instant | undefined;
 
 /** Returns the error with which a waiter fails when it must leave its connection to a lock holder. */
 export function evictionError(): Error {
-  return Object.assign(new Error("too many open files: locks that are held need the remaining connections"), { code: "EMFILE" });
+  return Object.assign(new Error("too many open files: the remaining connections are reserved for renewing locks"), { code: "EMFILE" });
 }
 
 /** Returns whether an error, or one of its causes, says that the process has no free file descriptor. */

@@ -84,7 +84,7 @@ export function checkNested(service: Caller, keys: Keys, options: HoldOptions): 
     const conflict = asks.find((a) => outer.asks.some((h) => h.key === a.key && !(h.shared && a.shared && a.limit !== 1)));
     if (!conflict) continue;
     if (bySignal.includes(outer)) throw endlessWait(outer.hold.uid, conflict.key);
-    const message = `a request waits for key "${conflict.key}", which is held by the work that asks for it: if that awaits the request, neither ends`;
+    const message = `a nested request is waiting for key "${conflict.key}", which its caller already holds: if the caller awaits the request, they will deadlock`;
     const timer: unknown = setTimeout(() => warn(message), warnAfter);
     (timer as { unref?: () => void }).unref?.();
     return () => clearTimeout(timer as number);
@@ -107,7 +107,7 @@ export function checkBlockers({ blockers }: HoldfastError, within: readonly stri
 }
 
 function endlessWait(uid: string, key: string): HoldfastError {
-  const message = `waiting would never end: key "${key}" is held by the work that asks for it`;
+  const message = `waiting would never end: the caller already holds key "${key}"`;
   return new HoldfastError("deadlock", message, { cycle: [{ uid, key }] });
 }
 

@@ -74,7 +74,7 @@ export class StallDetector {
 
   async #abortWhenDown(signal: AbortSignal): Promise<void> {
     while (await untilDown(this.#failover, downCheck, signal)) {
-      for (const request of [...this.#waiting]) request.abort(new AnswerTimeout("the server is silent"));
+      for (const request of [...this.#waiting]) request.abort(new AnswerTimeout("the server stopped responding"));
     }
   }
 

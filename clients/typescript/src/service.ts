@@ -13,7 +13,7 @@ export class Service {
     if (id !== this.#id) {
       const [known] = this.#addresses;
       if (known !== undefined && !this.#addresses.has(address)) {
-        const message = `${address} belongs to another service than ${known}: several servers must be one cluster, or share one Redis`;
+        const message = `${address} belongs to a different service than ${known}: all servers must form one cluster or share one Redis`;
         return new Failure(new HoldfastError("unavailable", message), { hopeless: true });
       }
       if (known !== undefined) warn(`the lock service at ${address} was replaced, or has lost its data: earlier locks may be gone`);

@@ -26,7 +26,7 @@ export async function acquireSlot(
   slots: number,
   options: HoldOptions,
 ): Promise<Slot> {
-  if (!Number.isSafeInteger(slots) || slots < 1) throw new HoldfastError("invalid", "slots: must be a whole number from 1 on");
+  if (!Number.isSafeInteger(slots) || slots < 1) throw new HoldfastError("invalid", "slots: must be a positive whole number");
   const { signal, uid = newUID() } = options;
   const seatAsk: Ask = { key, mode: "shared", limit: slots };
   const began = performance.now();

@@ -20,7 +20,7 @@ export function parseURL(text: string | URL): URL {
     throw new TypeError(`server "${shown}": must begin with http:// or https://`);
   }
   if (search || hash || username || password) {
-    throw new TypeError(`server "${shown}": must be a scheme, a host and a path, and nothing else`);
+    throw new TypeError(`server "${shown}": must not contain credentials, a query or a fragment`);
   }
   if (protocol === "https:") server.hostname = server.hostname.replace(/\.$/, ""); // TLS has names without a dot at the end
   if (!server.pathname.endsWith("/")) server.pathname += "/";

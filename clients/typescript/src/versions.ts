@@ -41,7 +41,7 @@ export function checkChanged({ key, version }: Token, rows: unknown): void {
   if (typeof rows !== "number" && typeof rows !== "bigint") {
     throw invalid("the function that runs a statement must return the number of rows that it has changed");
   }
-  if (Number(rows) === 0) throw new FenceError("stale", `key "${key}": version ${version} is older than the newest seen`);
+  if (Number(rows) === 0) throw new FenceError("stale", `key "${key}": fencing token ${version} is stale: the database has seen a newer one`);
 }
 
 /** The tokens of shared holds, as far as a client of this process has received them. */
@@ -66,12 +66,12 @@ export function normalTokens(tokens: Token | readonly Token[]): Token[] {
   const versions = new Map<string, number>();
   for (const token of "key" in tokens ? [tokens] : tokens) {
     const { key, version } = token;
-    if (shared.has(token)) throw invalid(`key "${key}" is shared, and its owners have different versions: pass only exclusive keys`);
-    if (!Number.isSafeInteger(version) || version < 1) throw invalid(`key "${key}": no grant has version ${JSON.stringify(version)}`);
-    if ((versions.get(key) ?? version) !== version) throw invalid(`key "${key}" is there twice, with different versions`);
+    if (shared.has(token)) throw invalid(`key "${key}" is shared, so its owners have different fencing tokens: pass only exclusive keys`);
+    if (!Number.isSafeInteger(version) || version < 1) throw invalid(`key "${key}": version ${JSON.stringify(version)} is not a valid fencing token`);
+    if ((versions.get(key) ?? version) !== version) throw invalid(`key "${key}" appears twice with different fencing tokens`);
     versions.set(key, version);
   }
-  if (versions.size === 0) throw invalid("at least one token is needed");
+  if (versions.size === 0) throw invalid("at least one lock token is needed");
   const ordered = [...versions].map(([key, version]) => ({ key, version, order: utf8(key) }));
   return ordered.sort((a, b) => (a.order < b.order ? -1 : 1)).map(({ key, version }) => ({ key, version }));
 }

@@ -20,7 +20,7 @@ function warnIfObservable(result: unknown): void {
   const { observable = "@@observable" } = Symbol as { observable?: symbol }; // as RxJS and similar libraries mark theirs
   if (!(observable in result) || !("subscribe" in result)) return;
   warnedOfObservable = true;
-  warn("the work of a lock returns an Observable, which runs after the unlock: await it within the work, for example with lastValueFrom");
+  warn("the function returned an Observable, which runs after the lock is released: await it inside the function, for example with lastValueFrom");
 }
 
 /** Calls work. A generator would do its work after the unlock, so it is refused. */
@@ -29,7 +29,7 @@ export async function callWork<T>(hold: Hold, work: Work<T>): Promise<T> {
     const result = await hold.during(work);
     const { next, throw: fail } = Object(result) as { next?: unknown; throw?: unknown };
     if (typeof next === "function" && typeof fail === "function") {
-      throw new HoldfastError("invalid", "work: returns a generator, which would go on after the unlock: read it within the work");
+      throw new HoldfastError("invalid", "work: returned a generator, which would run after the lock is released: consume it inside the function");
     }
     warnIfObservable(result);
     return result;

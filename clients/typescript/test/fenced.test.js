@@ -58,7 +58,7 @@ suite("fenced on PostgreSQL", { timeout: 120_000, skip }, () => {
   test("an open transaction is refused, also by a client that asks for no notices", async (t) => {
     const client = await connect(t, { options: "-c client_min_messages=error" });
     await client.query("BEGIN");
-    await assert.rejects(fenced(client, token(1), assert.fail), { code: "invalid", message: /in a transaction already/ });
+    await assert.rejects(fenced(client, token(1), assert.fail), { code: "invalid", message: /already in a transaction/ });
     await client.query("ROLLBACK");
     assert.equal(await fenced(client, token(1), () => "done"), "done");
   });
@@ -70,7 +70,7 @@ suite("fenced on PostgreSQL", { timeout: 120_000, skip }, () => {
     await assert.rejects(add(client, [token(1795398381566574)], 10), {
       name: "FenceError",
       code: "stale",
-      message: 'key "account/1": version 1795398381566574 is older than the newest seen',
+      message: 'key "account/1": fencing token 1795398381566574 is stale: the database has seen a newer one',
     });
     assert.equal(await add(client, [token(1795398381566575)], 1), 102);
     assert.equal(await balance(client), 102);
@@ -179,20 +179,20 @@ suite("fenced on PostgreSQL", { timeout: 120_000, skip }, () => {
     const shared = await holdfast.lock(["a", { key: "b", mode: "shared" }]);
     const all = await holdfast.lock("c", { mode: "shared" });
     for (const [connection, tokens, message] of [
-      [pool, token(1), /^a pool has many connections/],
-      [client, [], /at least one token/],
+      [pool, token(1), /a single connection, not a pool/],
+      [client, [], /at least one lock token/],
       [client, shared.tokens, /^tokens: key "b" is shared/],
       [client, all.tokens, /^tokens: key "c" is shared/],
-      [client, [token(1), token(2)], /there twice/],
-      [client, token(0), /no grant has version 0/],
-      [client, token("17"), /no grant has version "17"/],
+      [client, [token(1), token(2)], /appears twice/],
+      [client, token(0), /version 0 is not a valid/],
+      [client, token("17"), /version "17" is not a valid/],
       [async () => {}, token(1), /must return the number of rows/],
     ]) {
       await assert.rejects(fenced(connection, tokens, assert.fail), { code: "invalid", message });
     }
     assert.equal(await fenced(client, shared.tokens.slice(0, 1), () => "exclusive"), "exclusive");
     await client.query("BEGIN");
-    await assert.rejects(fenced(client, token(1), assert.fail), { code: "invalid", message: /in a transaction already/ });
+    await assert.rejects(fenced(client, token(1), assert.fail), { code: "invalid", message: /already in a transaction/ });
     await client.query("ROLLBACK");
   });
 });

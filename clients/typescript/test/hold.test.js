@@ -203,7 +203,7 @@ suite("holds", { timeout: 120_000 }, () => {
     };
     const holdfast = new Holdfast("http://server", { fetch: slow });
     let worked = false;
-    const refused = { code: "lost", message: /an exp of 300 ms is too short/ };
+    const refused = { code: "lost", message: /a TTL \(exp\) of 300 ms is too short/ };
     await assert.rejects(holdfast.withLock("x", { exp }, () => (worked = true)), refused);
     assert.deepEqual([worked, asked], [false, 4]);
     await until(() => unlocked.length > 0);
@@ -414,7 +414,7 @@ suite("holds", { timeout: 120_000 }, () => {
       holdfast.withLock("x", outer, (signal) =>
         holdfast.withLock("between", { signal }, (signal) => holdfast.withLock(inner, { signal, ...options }, () => "done")),
       );
-    await assert.rejects(nested({}, ["y", "x"]), { code: "deadlock", message: /"x" is held by the work that asks for it/ });
+    await assert.rejects(nested({}, ["y", "x"]), { code: "deadlock", message: /the caller already holds key "x"/ });
     await assert.rejects(nested({ mode: "shared" }, "x"), { code: "deadlock" });
     await assert.rejects(nested({}, "x", { wait: 0 }), { code: "locked" });
     assert.equal(await nested({}, "y"), "done");

@@ -188,7 +188,7 @@ suite("once", { timeout: 120_000 }, () => {
     assert.equal(await new Holdfast(url, { fetch }).once("x", { done: hour }, () => "done"), "done");
     const [{ name, message }] = await warned;
     assert.equal(name, "HoldfastWarning");
-    assert.match(message, /^job "x" has succeeded, but may be repeated: "x\/done" could not be locked: refused with forbidden/);
+    assert.match(message, /^job "x" has succeeded, but may run again: its done marker "x\/done" could not be locked: refused with forbidden/);
   });
 
   test("what could not be recorded is refused before the work", async () => {

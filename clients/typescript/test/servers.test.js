@@ -232,7 +232,7 @@ suite("servers", { timeout: 120_000 }, () => {
 
   test("other services are recognized", async (t) => {
     const url = await serveHTTP(t, (_, response) => response.writeHead(404).end("<p>no such page"));
-    const refused = { code: "unavailable", message: /not that of a lock service/ };
+    const refused = { code: "unavailable", message: /not from a lock service/ };
     await assert.rejects(new Holdfast(url, { patience: 0 }).check("x"), refused);
   });
 
@@ -251,7 +251,7 @@ suite("servers", { timeout: 120_000 }, () => {
         () => holdfast.get("."),
         () => holdfast.force("x"),
       ]) {
-        const refused = { code: "unavailable", outcomeUnknown: true, message: /not that of a lock service/ };
+        const refused = { code: "unavailable", outcomeUnknown: true, message: /not from a lock service/ };
         await assert.rejects(call(), refused);
       }
     }
@@ -297,13 +297,13 @@ suite("servers", { timeout: 120_000 }, () => {
       count++;
       response.writeHead(301, { location: `http://127.0.0.1:1/locks${url}?secret=1` }).end();
     });
-    await assert.rejects(new Holdfast(url).check("x"), { code: "unavailable", message: /its URL is http:\/\/127.0.0.1:1\/locks\/$/ });
+    await assert.rejects(new Holdfast(url).check("x"), { code: "unavailable", message: /its URL to http:\/\/127.0.0.1:1\/locks\/$/ });
     assert.equal(count, 1);
   });
 
   test("the calls of the Node service are not taken for those of a lock service", async (t) => {
     const { url } = await serve(t);
-    const refused = { code: "unavailable", outcomeUnknown: false, message: /leave out \/api/ };
+    const refused = { code: "unavailable", outcomeUnknown: false, message: /remove \/api/ };
     await assert.rejects(new Holdfast(`${url}/api`).lock("x", { exp: 86_400_000 }), refused);
     assert.equal(await new Holdfast(url).check("x"), false);
     const proxy = await serveHTTP(t, async ({ method, url: path }, response) => {

@@ -33,7 +33,7 @@ suite("service", { timeout: 120_000 }, () => {
       same.away = true;
       const { host } = new URL(two.url);
       await assert.rejects(holdfast.check("x"), ({ code, message }) => {
-        return code === "unavailable" && message.startsWith(`${host} belongs to another service than 127.0.0.1:`) && /one cluster/.test(message);
+        return code === "unavailable" && message.startsWith(`${host} belongs to a different service than 127.0.0.1:`) && /one cluster/.test(message);
       });
     });
   }

@@ -9,10 +9,10 @@ suite("settings", { timeout: 120_000 }, () => {
     const plain = (await serve(t)).url;
     const secure = (await serve(t, ...newCertificate(t))).url;
     for (const [url, message] of [
-      [plain.replace("http:", "https:"), /^127\.0\.0\.1:\d+ speaks no TLS: its URL must begin with http:/],
-      [secure, /^127\.0\.0\.1:\d+ has a certificate of an unknown authority: start Node with NODE_EXTRA_CA_CERTS/],
+      [plain.replace("http:", "https:"), /^127\.0\.0\.1:\d+ does not use TLS: its URL must begin with http:/],
+      [secure, /^127\.0\.0\.1:\d+ has a certificate from an unknown CA: start Node with NODE_EXTRA_CA_CERTS/],
       [secure.replace("https:", "http:"), /TLS.*https:/],
-      ["http://127.0.0.1:6000", /^127\.0\.0\.1:6000 has a port that fetch refuses to call/],
+      ["http://127.0.0.1:6000", /^127\.0\.0\.1:6000 uses a port that fetch blocks/],
     ]) {
       for (const call of [(holdfast) => holdfast.check("x"), (holdfast) => holdfast.hold("x")]) {
         const asked = [];

@@ -136,7 +136,7 @@ suite("work", { timeout: 120_000 }, () => {
     for (let i = 0; i < 2; i++) assert.equal(await holdfast.withLock("x", () => observable), observable);
     await new Promise(setImmediate);
     assert.equal(messages.length, 1);
-    assert.match(messages[0], /returns an Observable/);
+    assert.match(messages[0], /returned an Observable/);
   });
 
   test("the work of lead is reported once if it keeps returning immediately", async (t) => {
@@ -222,7 +222,7 @@ suite("work", { timeout: 120_000 }, () => {
     assert.deepEqual(exps, [300_000, 1_000]);
     assert.ok(failures > 10);
     assert.equal(warned.length, 1);
-    assert.match(warned[0], /^job "x" waits: .*server does not answer/);
+    assert.match(warned[0], /^job "x" is waiting for the lock service: .*server does not answer/);
   });
 
   test("a job is recorded when the servers are back, even if its hold was lost", async (t) => {
@@ -256,7 +256,7 @@ suite("work", { timeout: 120_000 }, () => {
     t.mock.timers.tick(10_000);
     t.mock.timers.reset();
     await until(() => warned.length > 0);
-    assert.equal(warned[0], 'job "x" waits for its owner me (by hand)');
+    assert.equal(warned[0], 'job "x" is waiting for the lock, which is held by me (by hand)');
     await hold.unlock();
     assert.equal(await job, "done");
   });
@@ -271,7 +271,7 @@ suite("work", { timeout: 120_000 }, () => {
       t.mock.timers.tick(10_000);
       t.mock.timers.reset();
       await until(() => warned.length > 0);
-      assert.match(warned[0], /waits for key "x", which is held by the work/);
+      assert.match(warned[0], /is waiting for key "x", which its caller already holds/);
       stop.abort(new Error("enough"));
       await assert.rejects(waiting, { message: "enough" });
     });
