@@ -12,6 +12,16 @@ export function checkArguments(options: unknown, work: unknown = () => {}): void
   if (typeof work !== "function") throw new HoldfastError("invalid", `work: must be a function, not ${String(work)}`);
 }
 
+let warnedOfLateOptions = false;
+
+/** Warns, once per process, if options follow the function in `args`. Only untyped callers can pass them there. */
+export function warnIfLateOptions(args: readonly unknown[]): void {
+  const late = args[args.findIndex((argument) => typeof argument === "function") + 1];
+  if (warnedOfLateOptions || typeof late !== "object" || late === null) return;
+  warnedOfLateOptions = true;
+  warn("withLock ignores options that follow the function: call it as withLock(keys, options, work)");
+}
+
 let warnedOfObservable = false;
 
 /** Warns, once per process, about an Observable that work has returned. It usually runs only after the unlock. */

@@ -139,6 +139,18 @@ suite("work", { timeout: 120_000 }, () => {
     assert.match(messages[0], /returned an Observable/);
   });
 
+  test("options that follow the function of withLock are ignored, and reported once", async (t) => {
+    const { holdfast } = connect();
+    const messages = warnings(t);
+    await holdfast.withLock("x", () => {}, undefined);
+    await holdfast.withLock("x", { wait: 0 }, () => {});
+    await new Promise(setImmediate);
+    assert.deepEqual(messages, []);
+    for (let i = 0; i < 2; i++) assert.equal(await holdfast.withLock("x", () => "ran", { exp: "invalid" }), "ran");
+    await new Promise(setImmediate);
+    assert.deepEqual(messages, ["withLock ignores options that follow the function: call it as withLock(keys, options, work)"]);
+  });
+
   test("the work of lead is reported once if it keeps returning immediately", async (t) => {
     const { holdfast } = connect();
     const messages = warnings(t);
