@@ -28,6 +28,7 @@ def examples_of(*pages):
 # Every example on these pages is a complete program, followed by its output.
 PROGRAMS = examples_of(
     SOURCE / "README.md",
+    DOCS / "../README.md",
     DOCS / "python.md",
     DOCS / "leader-election.md",
     DOCS / "semaphores.md",
