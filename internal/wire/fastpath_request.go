@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"holdfast"
 )
 
@@ -43,6 +45,8 @@ func (c *cursor) request(r *Request, allowed Fields) {
 			c.failed = c.failed || !isRequestID(id)
 		case FieldTrace:
 			r.TraceParent = c.text()
+		case FieldPeer:
+			r.Peer = c.rawObject()
 		default:
 			c.failed = true
 		}
@@ -80,6 +84,14 @@ func (c *cursor) op() Op {
 	op := Op(max(0, slices.Index(opNames[:], string(c.raw()))))
 	c.failed = c.failed || op == 0
 	return op
+}
+
+// rawObject scans any JSON object and returns a copy of it.
+func (c *cursor) rawObject() []byte {
+	object := c.rest()[:objectSize(c.rest())]
+	c.failed = c.failed || len(object) == 0 || object[0] != '{' || !jsontext.Value(object).IsValid()
+	c.pos += len(object)
+	return slices.Clone(object)
 }
 
 func (c *cursor) keys() (keys []holdfast.Ask) {

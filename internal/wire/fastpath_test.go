@@ -147,6 +147,7 @@ func FuzzStream(f *testing.F) {
 	for _, message := range []string{
 		`{"id":1,"op":"lock","uid":"u","keys":"a","bind":true}`, `[{"id":1,"op":"check","keys":"a"},{"id":2,"op":"cancel"},{"id":3}]`,
 		`[{"op":"unlock","id":1,"uid":"u","tokens":[]},7,{}]`, `[]`, `[[]]`, `{"id":1,"id":2}`, `[{"id":1,"op":"lock","keys":{}},`, "\xff",
+		`{"id":1,"op":"peer","peer":{"get":["a\"}"]}}`, `[{"id":1,"op":"peer","peer":{"a":1,"a":[}]}]`, `{"id":1,"op":"peer","peer":[{}]}`,
 		`{"id":1,"status":200,"tokens":[{"key":"a","version":1}],"exp":1}`, `[{"id":1,"status":200,"unlocked":["a"]},{"id":2,"status":503,"retry_after":1,"error":"unavailable","message":""}]`,
 	} {
 		f.Add([]byte(message))

@@ -125,6 +125,12 @@ func (d *reader) scalar(kind jsontext.Kind, want string) (jsontext.Value, error)
 	return raw, nil
 }
 
+// rawObject returns a copy of the next value, which must be an object, without decoding it.
+func (d *reader) rawObject() ([]byte, error) {
+	raw, err := d.scalar(jsontext.KindBeginObject, "a JSON object")
+	return bytes.Clone(raw), err
+}
+
 func (d *reader) text() (string, error) {
 	raw, err := d.scalar(jsontext.KindString, "a string")
 	if err != nil {

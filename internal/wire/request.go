@@ -30,6 +30,7 @@ const (
 	FieldBind
 	FieldRequest
 	FieldTrace
+	FieldPeer
 )
 
 // The fields that each operation accepts.
@@ -43,7 +44,7 @@ const (
 // fieldNames lists the JSON names of the fields, in the order of the constants.
 var fieldNames = [...]string{
 	"uid", "keys", "tokens", "exp", "wait", "mode", "limit", "note", "within",
-	"id", "op", "bind", "request", "traceparent",
+	"id", "op", "bind", "request", "traceparent", PeerField,
 }
 
 func fieldNamed(name []byte) Fields {
@@ -99,6 +100,7 @@ type Request struct {
 	Rounded []RoundedVersion
 
 	TraceParent string // stream only: the request's trace context; see [TraceID]
+	Peer        []byte // stream only: the JSON object of an OpPeer request
 
 	hasKeyObjects bool // at least one key is an object instead of a string
 }
@@ -186,6 +188,8 @@ func (r *Request) read(d *reader, allowed Fields) error {
 			}
 		case FieldTrace:
 			r.TraceParent, err = d.text()
+		case FieldPeer:
+			r.Peer, err = d.rawObject()
 		}
 		return err
 	})

@@ -24,9 +24,10 @@ const (
 	OpExtend
 	OpCheck
 	OpCancel // cancels the request with the same id
+	OpPeer   // a request from another node, which the public port rejects; see peer.go
 )
 
-var opNames = [...]string{OpLock: "lock", OpUnlock: "unlock", OpExtend: "extend", OpCheck: "check", OpCancel: "cancel"}
+var opNames = [...]string{OpLock: "lock", OpUnlock: "unlock", OpExtend: "extend", OpCheck: "check", OpCancel: "cancel", OpPeer: "peer"}
 
 func (op Op) String() string { return opNames[op] }
 
@@ -41,6 +42,8 @@ func (op Op) Fields() Fields {
 		return FieldID | FieldOp | FieldTrace | FieldBind | ExtendFields
 	case OpCheck:
 		return FieldID | FieldOp | FieldTrace | CheckFields
+	case OpPeer:
+		return FieldID | FieldOp | FieldPeer
 	}
 	return FieldID | FieldOp
 }

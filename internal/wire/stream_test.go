@@ -14,10 +14,11 @@ import (
 func TestEachCallHasItsFields(t *testing.T) {
 	values := map[string]string{
 		"uid": `"u"`, "keys": `"a"`, "tokens": `[{"key":"a","version":1}]`, "exp": "5", "wait": "5", "mode": `"shared"`, "limit": "5", "note": `"n"`, "within": `["v"]`, "bind": "true",
-		"request": `"a-random-request-id"`, "traceparent": `"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"`,
+		"request": `"a-random-request-id"`, "traceparent": `"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"`, "peer": `{"get":["}"]}`,
 	}
 	for op, takes := range map[Op]string{
 		OpLock: "uid keys exp wait mode limit note within bind request traceparent", OpUnlock: "uid tokens traceparent", OpExtend: "uid tokens exp bind traceparent", OpCheck: "keys traceparent", OpCancel: "",
+		OpPeer: "peer",
 	} {
 		for field, value := range values {
 			message := fmt.Sprintf(`{"id":7,"op":%q,%q:%s}`, op, field, value)
@@ -51,6 +52,7 @@ func TestInvalidRequestOfAMessageDoesNotAffectOthers(t *testing.T) {
 		`{"id":5,"op":"check","bind":true}`:                           {5, `unknown field "bind"`},
 		`{"id":5,"op":"check","bind":false,"keys":""}`:                {5, `unknown field "bind"`},
 		`{"id":5,"op":"lock","bind":7}`:                               {5, `bind: must be true or false, not 7`},
+		`{"id":5,"op":"peer","peer":7}`:                               {5, `peer: must be a JSON object, not 7`},
 		`{"id":5}`:                                                    {5, `op: is missing`},
 		`{"id":5,"op":"lock","uid":"u","keys":"a","request":"short"}`: {5, `request: must have 16 to 64 letters, digits, - or _, and not be "short"`},
 		`{"id":5,"op":"lock","uid":"u","keys":"a","request":7}`:       {5, `request: must be a string, not 7`},
@@ -93,15 +95,16 @@ func TestInvalidRequestOfAMessageDoesNotAffectOthers(t *testing.T) {
 func TestInvalidMessages(t *testing.T) {
 	const good = `{"id":1,"op":"cancel"}`
 	for message, want := range map[string]string{
-		``:                                 "body: is empty; a JSON object is needed",
-		`[]`:                               "message: an array without a request",
-		good + good:                        "body: unexpected data after the JSON object at byte",
-		"[" + good + "]]":                  "body: unexpected data after the JSON object at byte",
-		"[" + good + "," + good:            "body: broken JSON at byte",
-		"[" + good + `,{"id":}]`:           "body: broken JSON at byte",
-		"[" + good + good + "]":            "body: broken JSON at byte",
-		`{"id":1,"op":"check","keys":"a"`:  "body: broken JSON at byte",
-		`{"id":1,"op":"check","keys":"\x"`: "body: broken JSON at byte",
+		``:                                  "body: is empty; a JSON object is needed",
+		`{"id":1,"op":"peer","peer":{"a"}}`: "body: broken JSON at byte",
+		`[]`:                                "message: an array without a request",
+		good + good:                         "body: unexpected data after the JSON object at byte",
+		"[" + good + "]]":                   "body: unexpected data after the JSON object at byte",
+		"[" + good + "," + good:             "body: broken JSON at byte",
+		"[" + good + `,{"id":}]`:            "body: broken JSON at byte",
+		"[" + good + good + "]":             "body: broken JSON at byte",
+		`{"id":1,"op":"check","keys":"a"`:   "body: broken JSON at byte",
+		`{"id":1,"op":"check","keys":"\x"`:  "body: broken JSON at byte",
 	} {
 		before := []Call{{Request: Request{ID: 9}}}
 		calls, err := DecodeCalls([]byte(message), before)

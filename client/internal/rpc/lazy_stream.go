@@ -77,6 +77,9 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 			if err == errTooLarge {
 				return nil, nil, true // fall back to HTTP, where the server can report that the call is too large
 			}
+			if err == errors.ErrUnsupported {
+				return nil, nil, true
+			}
 			if err == errFull {
 				return l.overflowStream().attempt(ctx, call)
 			}

@@ -48,6 +48,7 @@ import (
 	"holdfast/internal/http/withdrawal"
 	"holdfast/internal/locks/delivery"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/wire"
 )
 
 // Options configure a Handler. The zero value is valid.
@@ -127,6 +128,9 @@ type Options struct {
 	// public API.
 	Internal map[string]http.HandlerFunc
 
+	// Peer serves the node-to-node requests that arrive on a stream; see [calls.Options].
+	Peer wire.PeerFunc
+
 	// Metrics serves /metrics. If nil, that route returns 404.
 	Metrics http.Handler
 
@@ -192,7 +196,7 @@ func New(service storeapi.Store, options Options) *Handler {
 	h.calls = calls.New(service, calls.Options{
 		Trusted: trusted, NonBlocking: options.NonBlocking, DefaultExp: options.DefaultExp, BindGrace: options.BindGrace,
 		Limits: options.Limits.Calls, Logger: options.Logger, Stopping: h.stopping,
-		Arrivals: httpserver.Arrivals, Revoke: revoker.Revoke,
+		Arrivals: httpserver.Arrivals, Revoke: revoker.Revoke, Peer: options.Peer,
 	})
 	h.requests = withdrawal.New(revoker.Revoke)
 	h.withdrawals = withdrawal.NewBroadcaster(h.requests, trusted)

@@ -40,6 +40,9 @@ func Operation(body *wire.Request) string {
 	if body.Op == wire.OpLock && body.Wait > 0 {
 		return operationWait
 	}
+	if body.Op == wire.OpPeer {
+		return OperationNone // only the public port exports metrics, and it rejects this operation
+	}
 	return body.Op.String()
 }
 

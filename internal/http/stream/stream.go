@@ -147,6 +147,9 @@ func (srv *Server) Upgrade(w http.ResponseWriter, r *http.Request, header http.H
 	if srv.options.Requests != nil {
 		header[headerFields] = []string{"request, traceparent"}
 	}
+	if srv.options.Calls.Peer != nil {
+		header.Add(headerFields, wire.PeerField)
+	}
 	var socket *websocket.Conn
 	var err error
 	// The WebSocket handshake requires SHA-1, but does not rely on it for security.

@@ -51,6 +51,9 @@ type Transaction struct {
 	// Keep has a second effect in a Raft store, if every Update either releases or creates a hold.
 	// When the request fails, for example while there is no leader, the store retries the releases
 	// in the background.
+	//
+	// A follower cannot cancel a transaction with Keep once it has forwarded it, so Keep must not be
+	// set if the transaction acquires a lock.
 	Keep bool `json:"keep,omitempty"`
 }
 

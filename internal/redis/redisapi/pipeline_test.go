@@ -25,9 +25,9 @@ func (s *readFirst) Lock(ctx context.Context, req holdfast.LockRequest) (holdfas
 	return s.Store.Lock(ctx, req)
 }
 
-func (s *readFirst) Get(ctx context.Context, key string) (holdfast.Lock, error) {
+func (s *readFirst) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
 	defer s.once.Do(func() { close(s.read) })
-	return s.Store.Get(ctx, key)
+	return s.Store.GetMulti(ctx, keys)
 }
 
 // Commands that come together run at the same time, unless they name the same key, or are scripts that may

@@ -54,7 +54,12 @@ func (a *access) read(key string) (holdfast.Lock, error) {
 	if err := a.mayRead(key); err != nil {
 		return holdfast.Lock{}, err
 	}
-	return a.server.trusted.Get(a.ctx, key)
+	// Unlike Get, GetMulti omits the queue, and a follower forwards it over its stream.
+	locks, err := a.server.trusted.GetMulti(a.ctx, []string{key})
+	if err != nil {
+		return holdfast.Lock{}, err
+	}
+	return locks[0], nil
 }
 
 // txn is an optimistic transaction in which one command, script or MULTI block runs. It caches the

@@ -140,7 +140,7 @@ func asking(t testing.TB, urls ...string) *client.Client {
 func serveLeading(service LocalLeader, listener net.Listener) (stop func()) {
 	return serve(api.New(service, api.Options{
 		Logger: slog.New(slog.DiscardHandler), Cluster: service, Backup: service.Backup, Internal: service.InternalHandlers(),
-		FailureCause: storeapi.ErrMayReconnect, RevokeLater: service.RevokeLater, Forwarded: true,
+		FailureCause: storeapi.ErrMayReconnect, RevokeLater: service.RevokeLater, Peer: service.ServePeer, Forwarded: true,
 	}), listener).stop
 }
 

@@ -121,6 +121,11 @@ func (l *nodeClient) postJSON(ctx context.Context, path string, body, result any
 		apiErr.RetryAfter = time.Second
 		return apiErr
 	}
+	return decodeResponse(text, result)
+}
+
+// decodeResponse decodes the leader's response to an internal request into result.
+func decodeResponse(text []byte, result any) error {
 	if err := json.Unmarshal(text, result); err != nil {
 		return holdfast.Unknown(holdfast.Unavailable(err, "the leader sent a response that this node does not understand"))
 	}

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"time"
 
@@ -80,9 +81,18 @@ func (r remoteLeader) Lock(ctx context.Context, req holdfast.LockRequest) (holdf
 	return a.grant, a.err
 }
 
+// httpReadTimeout limits a read that is forwarded over HTTP. The stream has the same timeout.
+const httpReadTimeout = 5 * time.Second
+
 // GetMulti reads a consistent view of several keys from the leader.
 func (r remoteLeader) GetMulti(ctx context.Context, keys []string) (locks []holdfast.Lock, _ error) {
-	err := r.postJSON(ctx, getMultiPath, keys, &locks)
+	response, err := r.callOnStream(ctx, streamRequest{Get: keys})
+	if err != errors.ErrUnsupported {
+		return response.Locks, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, httpReadTimeout)
+	defer cancel()
+	err = r.postJSON(ctx, getMultiPath, keys, &locks)
 	return locks, err
 }
 

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -135,7 +136,17 @@ func errEarlierAttempt() error {
 }
 
 // Transact forwards a transaction to the leader.
+//
+// A transaction on the stream cannot be canceled, so only one with t.Keep is sent there. Any other
+// transaction may acquire a lock. It gets its own HTTP connection, which is closed to tell the
+// leader that the client has disconnected.
 func (r remoteLeader) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
+	if t.Keep {
+		response, err := r.callOnStream(ctx, streamRequest{Transact: &t})
+		if err != errors.ErrUnsupported {
+			return response.TransactionResult, err
+		}
+	}
 	var result storeapi.TransactionResult
 	err := r.postJSON(ctx, transactPath, t, &result)
 	if err == errNoTransactions {

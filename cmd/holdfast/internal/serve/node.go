@@ -211,7 +211,7 @@ func (c *Command) checkUnexpanded() error {
 func serveLeading(service raftstore.LocalLeader, listener net.Listener, log *slog.Logger) (stop func()) {
 	server := api.NewServer(api.New(service, api.Options{
 		Backup: service.Backup, Cluster: service, Forwarded: true, Internal: service.InternalHandlers(), FailureCause: storeapi.ErrMayReconnect,
-		RevokeLater: service.RevokeLater, Logger: log,
+		RevokeLater: service.RevokeLater, Peer: service.ServePeer, Logger: log,
 	}))
 	var serving sync.WaitGroup
 	serving.Go(func() { server.Serve(listener) })
