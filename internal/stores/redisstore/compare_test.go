@@ -30,7 +30,7 @@ func TestScriptsMatchTable(t *testing.T) { compare(t, false, false) }
 // steps.
 func TestScriptsMatchTableInSmallSteps(t *testing.T) { compare(t, true, false) }
 
-// TestMixedVersionsMatchTable sends each command to the scripts of this version or of the release before.
+// TestMixedVersionsMatchTable sends each command to the scripts of this version or to earlierScripts.
 func TestMixedVersionsMatchTable(t *testing.T) { compare(t, true, true) }
 
 // setChecks sets the number of histories that rapid generates, unless it is set on the command
