@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// compete makes agents of all kinds compete for a new key every second. The returned function stops
-// them, and checks that no two of them held a key at the same time. Their calls may fail.
-func (s *testbed) compete() (check func()) {
+// compete makes the agents compete for a new key every second. The returned function stops them,
+// and checks that no two of them held a key at the same time. Their calls may fail.
+func (s *testbed) compete(agents []*agent) (check func()) {
 	type period struct {
 		owner    string
 		from, to int64
@@ -20,7 +20,6 @@ func (s *testbed) compete() (check func()) {
 	periods := map[string][]period{}
 	ctx, stop := context.WithCancel(s.t.Context())
 	var running sync.WaitGroup
-	agents := append(s.agents(s.clients[0], s.nodes[0]), s.redisAgent(s.clients[1]))
 	for _, a := range agents {
 		running.Go(func() {
 			for ; ctx.Err() == nil; pauseFor(ctx, time.Second-time.Duration(now())%time.Second) {
