@@ -1,0 +1,44 @@
+#!/bin/sh
+# Builds an earlier release from the Git history, and tests that the working tree is compatible with it.
+#
+#	script/test-upgrade.sh COMMIT
+set -eu
+
+commit=$1
+cd "$(dirname "$0")/.."
+if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
+	echo "test-upgrade: the commit $commit is missing. Use a Git clone with the full history." >&2
+	exit 1
+fi
+
+# A missing program or privilege must fail a test instead of skipping it.
+export HOLDFAST_TEST_ALL=1 CGO_ENABLED=0
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+trap 'exit 130' INT TERM
+previous=$work/previous
+
+echo "Building $commit and the working tree"
+mkdir "$previous"
+git archive "$commit" | tar -x -C "$previous"
+go build -C "$previous" -o bin/holdfast ./cmd/holdfast
+go test -C "$previous" -c -vet=off -o bin/faults.test ./internal/test/faults # contains the Go agent
+(cd "$previous/clients/typescript" && npm run --silent build)
+go build -o "$work/holdfast" ./cmd/holdfast
+apidiff=$(go tool -C script/tools -n apidiff)
+
+status=0
+for package in holdfast holdfast/client holdfast/fence holdfast/holdfasttest; do
+	echo "Comparing the API of $package"
+	(cd "$previous" && "$apidiff" -w "$work/api" "$package")
+	changes=$("$apidiff" -incompatible "$work/api" "$package") # succeeds even if it finds changes
+	if [ -n "$changes" ]; then
+		printf 'FAIL: incompatible changes:\n%s\n' "$changes"
+		status=1
+	fi
+done
+
+set -- -count=1 -vet=off -v -timeout 30m -args -previous "$previous" -program "$work/holdfast"
+go test ./internal/test/compat "$@" || status=1
+go test ./internal/test/faults -run TestUpgrade "$@" || status=1
+exit "$status"
