@@ -50,6 +50,10 @@ func unknownCommand(name string, args []string) errorReply {
 		return errorf("This instance has cluster support disabled: configure the client for a single server")
 	case slices.Contains(strings.Fields(dataCommands), name):
 		return redislua.Unsupportedf("unknown command '%s': "+redislua.OtherData, name)
+	case name == "FLUSHDB" || name == "FLUSHALL":
+		// phpredis turns ERR into false. Laravel ignores that result, and reports that it has
+		// cleared the locks.
+		return redislua.Unsupportedf("unknown command '%s': %s", name, alternatives[name])
 	case alternatives[name] != "":
 		return errorf("unknown command '%s': %s", name, alternatives[name])
 	}

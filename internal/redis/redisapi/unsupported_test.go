@@ -70,3 +70,11 @@ func TestRankWithScore(t *testing.T) {
 		c.expect("EVAL return{redis.call('zrank',KEYS[1],'b','withscore')[2],redis.call('ping').ok,redis.call('echo','x')} 1 z", "[2.5 PONG x]")
 	}
 }
+
+func TestFlushIsRejectedWithAnErrorThatClientsRaise(t *testing.T) {
+	exchange(t, serve(t, newMemory(t), Options{}), `
+		SET job owner NX EX 60 → +OK
+		FLUSHDB                → -UNSUPPORTED unknown command 'FLUSHDB': release locks with DEL
+		flushall async         → -UNSUPPORTED unknown command 'FLUSHALL': release locks with DEL
+		GET job                → owner`)
+}
