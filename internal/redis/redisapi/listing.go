@@ -62,6 +62,7 @@ func (tx *txn) matching(pattern, kind string) (list, error) {
 	if err != nil {
 		return nil, err
 	}
+	tx.watched.observeListing(tx, pattern, locks)
 	for _, lock := range locks {
 		if e := tx.cached(lock.name); e == nil && hasKind(lock.value) || e != nil && e.exists && hasKind(e.value) {
 			add(lock.name)

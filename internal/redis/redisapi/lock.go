@@ -36,7 +36,7 @@ func lock(s *session, j *job, args []string) reply {
 	if err != nil {
 		return toErrorReply(err)
 	}
-	access := s.access
+	access, watched := s.access, s.watched
 	j.keys, j.barrier, j.waits = keys, true, req.Wait > 0
 	j.run = func() (reply, holdfast.UnlockRequest) {
 		ticket := s.server.order.begin(access.ctx, &s.input, j, step{keys: keys, effect: acquires})
@@ -49,6 +49,7 @@ func lock(s *session, j *job, args []string) reply {
 		case err != nil:
 			return toErrorReply(err), holdfast.UnlockRequest{}
 		}
+		watched.observeGrant(grant.Tokens)
 		versions := lists.Map(grant.Tokens, func(t holdfast.Token) reply { return int64(t.Version) })
 		return list(versions), holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens}
 	}

@@ -35,36 +35,6 @@ func (tx *txn) hasRead(previousReads []*entry) bool {
 	})
 }
 
-// watch implements WATCH. It records the state of keys, and EXEC does nothing if that state has
-// changed.
-func watch(s *session, j *job, keys []string) reply {
-	if s.queued != nil {
-		return errorf("WATCH inside MULTI is not allowed")
-	}
-	j.barrier, j.keys = true, s.names(keys)
-	j.run = s.withRetries(j, step{keys: j.keys, effect: reads, run: func(tx *txn) (reply, error) {
-		if s.watched == nil {
-			s.watched = map[string]*entry{}
-		}
-		for _, key := range keys {
-			e, err := tx.load(key)
-			if err != nil {
-				return nil, err
-			}
-			if _, already := s.watched[e.key]; !already {
-				s.watched[e.key] = e
-			}
-		}
-		return ok, nil
-	}})
-	return nil
-}
-
-func unwatch(s *session, _ *job, _ []string) reply {
-	s.watched = nil
-	return ok
-}
-
 func multi(s *session, _ *job, _ []string) reply {
 	if s.queued != nil {
 		return errorf("MULTI calls can not be nested")
@@ -106,7 +76,7 @@ func execute(s *session, j *job, _ []string) reply {
 			switch {
 			case err != nil:
 				return nil, err
-			case !e.sameAs(before):
+			case before.changed.Load() || !e.sameAs(before.entry):
 				return nilArray, nil
 			}
 			e.compared = true

@@ -39,8 +39,8 @@ type session struct {
 
 	subscriber *subscriber // nil until the first SUBSCRIBE
 
-	queued  *multiState       // non-nil between MULTI and EXEC
-	watched map[string]*entry // the state at WATCH, by lock name
+	queued  *multiState // non-nil between MULTI and EXEC
+	watched watchedKeys // nil unless the client has sent WATCH
 }
 
 func newSession(s *Server, id int64, remote net.Addr, certificate string) *session {
@@ -197,7 +197,8 @@ var txnPool = sync.Pool{New: func() any { return new(txn) }}
 // withRetries returns a function that runs the step st in a txn and commits it. The function starts
 // over if a lock has changed since it was read.
 func (s *session) withRetries(j *job, st step) func() (reply, holdfast.UnlockRequest) {
-	access, database := s.access, s.database
+	access, database, watched := s.access, s.database, s.watched
+	blind := st.blind && watched == nil // only a read shows whether a watched key has changed
 	j.needsLatch = st.effect == changes && len(st.keys) > 0
 	return func() (reply, holdfast.UnlockRequest) {
 		ticket := s.server.order.begin(access.ctx, &s.input, j, st)
@@ -209,7 +210,7 @@ func (s *session) withRetries(j *job, st step) func() (reply, holdfast.UnlockReq
 		}()
 		var known attempt
 		for range maxAttempts {
-			*tx = txn{access: access, database: database, blind: st.blind, attempt: known}
+			*tx = txn{access: access, database: database, watched: watched, blind: blind, attempt: known}
 			result, err := reply(nil), tx.prefetch(st.keys)
 			// If prefetch has failed because the service is unavailable, give up. After any other
 			// error, run the step anyway. The error may concern a single key, such as a missing

@@ -70,6 +70,7 @@ type txn struct {
 	database int
 	entries  []*entry          // in order of first access
 	byKey    map[string]*entry // index of entries; nil while there are few
+	watched  watchedKeys       // observes every state that the txn reads or commits
 
 	// blind is set if the txn consists of a single command. Such a command can acquire a key
 	// without reading it first, because the service checks that the key is free.
@@ -174,6 +175,7 @@ func (tx *txn) loadName(key string) (*entry, error) {
 	}
 	e.exists, e.value = e.held, e.before
 	e.noTTL = !e.held || tx.hasNoTTL(e)
+	tx.watched.observeRead(e)
 	return e, nil
 }
 
@@ -338,6 +340,7 @@ func (tx *txn) finish(err error, ticket *ticket) error {
 	if err := tx.commit(); err != nil {
 		return err
 	}
+	tx.watched.observeWrites(tx.entries)
 	if tx.messages != nil {
 		tx.server.broker.publish(tx.messages)
 	}
