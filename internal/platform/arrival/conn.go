@@ -60,6 +60,10 @@ func (c *Conn) markHandled() {
 	}
 }
 
+// CountTimeout records that a request from c gave up waiting for an earlier request at a later
+// stage, after the tracker had let it pass. [Tracker.Cancelled] includes these waits.
+func (c *Conn) CountTimeout() { c.change(func() { c.tracker.timeouts++ }) }
+
 // Suspend stops the input of c from delaying other requests until Resume is called. It is meant for
 // a connection that may not be read for a long time. Calls nest.
 func (c *Conn) Suspend() { c.change(func() { c.suspended++ }) }

@@ -34,8 +34,13 @@ import (
 // These rules reorder only commands that have not been replied to yet, so any order among them is
 // valid.
 
-// latchTimeout limits how long a command waits for a latch.
-const latchTimeout = 3 * time.Second
+const (
+	// latchTimeout limits how long a command waits for a latch whose queue does not advance.
+	latchTimeout = 3 * time.Second
+	// latchStep is the unit in which that wait is counted. A stall of the whole process uses up only
+	// one step, so the commands keep their order afterwards.
+	latchStep = 100 * time.Millisecond
+)
 
 // effect classifies what a command can do to locks. The zero value is invalid, so that each command
 // has to declare its effect. Suppose that the default were read-only. A writing command without a
@@ -81,14 +86,15 @@ type order struct {
 
 // ticket tracks one command's place in the order in which the commands on the same keys run.
 type ticket struct {
-	order   *order
-	from    *input
-	values  []string     // the arguments of a script; see reliesOnLock
-	names   []latch.Name // the latches of the command's keys; nil if the command needs no ordering
-	changes bool         // whether the command can change a held lock
-	guard   *latch.Guard // the command's place in the latch queues; nil if it blocks no later command
-	yielded bool         // whether yield has been called
-	rank    *latch.Guard // position in order.yielding; nil unless yield had to wait
+	order    *order
+	from     *input
+	values   []string     // the arguments of a script; see reliesOnLock
+	names    []latch.Name // the latches of the command's keys; nil if the command needs no ordering
+	changes  bool         // whether the command can change a held lock
+	guard    *latch.Guard // the command's place in the latch queues; nil if it blocks no later command
+	yielded  bool         // whether yield has been called
+	timedOut bool         // whether the command has given up waiting for a latch
+	rank     *latch.Guard // position in order.yielding; nil unless yield had to wait
 }
 
 // begin waits for the earlier commands that use any of the same keys as the job j. The keys are
@@ -150,9 +156,32 @@ func (t *ticket) await(ctx context.Context) {
 	if t.guard == nil {
 		return
 	}
-	_ = t.guard.Acquire(ctx, latchTimeout)
+	t.acquire(ctx, t.guard)
 	if !t.changes {
 		t.releaseLatch()
+	}
+}
+
+// acquire waits for g, which is t.guard or t.rank, until latchTimeout has passed or ctx is done.
+//
+// Time does not count while the queue of t.guard advances. If the commands in a long queue gave up,
+// they would all run concurrently and make each other's commits fail. That exception does not apply
+// to t.rank, where later commands can keep moving ahead of this one.
+func (t *ticket) acquire(ctx context.Context, g *latch.Guard) {
+	var previous *latch.Guard
+	for waited := time.Duration(0); waited < latchTimeout; {
+		if g.Acquire(ctx, latchStep) != latch.ErrTimeout {
+			return
+		}
+		blocker := g.Blocker()
+		if blocker == previous || g == t.rank {
+			waited += latchStep
+		}
+		previous = blocker
+	}
+	if !t.timedOut {
+		t.timedOut = true
+		t.from.arrivals.CountTimeout()
 	}
 }
 
@@ -194,7 +223,7 @@ func (t *ticket) yield(ctx context.Context, ttl time.Duration) bool {
 		// itself be waiting for this connection's unhandled input, and the two would block each
 		// other. Suspend tells other commands not to wait for that input.
 		t.from.arrivals.Suspend()
-		_ = t.rank.Acquire(ctx, latchTimeout) // proceed after a timeout, as in await
+		t.acquire(ctx, t.rank)
 		t.from.arrivals.Resume()
 		t.enqueue()
 		t.await(ctx)
