@@ -30,9 +30,10 @@ type message struct {
 
 // broker routes messages from publishers to subscribers.
 type broker struct {
-	service  storeapi.Store // carries messages to the other servers
-	others   bool           // whether there can be other servers
-	keyspace keyspace
+	service    storeapi.Store // carries messages to the other servers
+	others     bool           // whether there can be other servers
+	keyspace   keyspace
+	priorities priorities
 
 	mu       sync.Mutex
 	channels map[string]map[*subscriber]bool
@@ -85,6 +86,11 @@ func (b *broker) publish(messages []message) {
 	for _, m := range messages {
 		b.deliver(m)
 	}
+	b.forward(messages...)
+}
+
+// forward sends messages to the other servers in the background.
+func (b *broker) forward(messages ...message) {
 	if !b.others || len(messages) == 0 {
 		return
 	}
@@ -171,7 +177,12 @@ func (b *broker) receiveBundle(_ context.Context, text []byte) bool {
 		return false
 	}
 	for _, m := range bundle {
-		b.deliver(message{channel: string(m[0]), text: string(m[1])})
+		channel, text := string(m[0]), string(m[1])
+		if key, isRequest := strings.CutPrefix(channel, priorityChannel); isRequest {
+			b.priorities.receive(key, text)
+			continue
+		}
+		b.deliver(message{channel: channel, text: text})
 	}
 	return false
 }

@@ -187,10 +187,6 @@ func (s *session) names(keys []string) []string {
 	return lists.Map(keys, func(key string) string { return lockKey(s.database, key) })
 }
 
-// maxAttempts limits how often a command is run while other clients keep changing the locks that it
-// reads.
-const maxAttempts = 20
-
 // txnPool recycles txns, which would otherwise be a command's largest allocation.
 var txnPool = sync.Pool{New: func() any { return new(txn) }}
 
@@ -209,7 +205,8 @@ func (s *session) withRetries(j *job, st step) func() (reply, holdfast.UnlockReq
 			txnPool.Put(tx)
 		}()
 		var known attempt
-		for range maxAttempts {
+		retries := retries{attemptBegan: monotonic.Now()}
+		for {
 			*tx = txn{access: access, database: database, watched: watched, blind: blind, attempt: known}
 			result, err := reply(nil), tx.prefetch(st.keys)
 			// If prefetch has failed because the service is unavailable, give up. After any other
@@ -229,9 +226,11 @@ func (s *session) withRetries(j *job, st step) func() (reply, holdfast.UnlockReq
 			default:
 				return toErrorReply(err), holdfast.UnlockRequest{}
 			}
+			if !retries.next(tx, err) {
+				return errContention, holdfast.UnlockRequest{}
+			}
 			known = tx.attempt
 		}
-		return errorReply("TRYAGAIN other clients keep changing the keys"), holdfast.UnlockRequest{}
 	}
 }
 

@@ -117,6 +117,10 @@ type attempt struct {
 	//   - false: the key had a holder.
 	//   - true: the key was reserved for a queued request. A read may show such a key as free.
 	rejected map[string]bool
+
+	// hasWaited is set once the txn has lost a conflict or has given way to another server. It then
+	// ignores the priority of other servers; see contention.go.
+	hasWaited bool
 }
 
 // entry is the state of one key within a txn.
@@ -327,6 +331,9 @@ func (tx *txn) finish(err error, ticket *ticket) error {
 		return err
 	}
 	if ttl, relies := tx.reliesOnLock(ticket.values); relies && ticket.yield(tx.ctx, ttl) {
+		return errAgain
+	}
+	if ticket.changes && tx.giveWay() {
 		return errAgain
 	}
 	switch increments := tx.incrementsToken(); {
