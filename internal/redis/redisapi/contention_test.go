@@ -129,7 +129,7 @@ func TestRetriesAfterConflicts(t *testing.T) {
 					time.AfterFunc(time.Second, func() { test.afterASecond(s) })
 				}
 				got := runCommand(s, test.command)
-				if took := time.Since(began); got != test.want || (took - test.took).Abs() > maxRetryPause {
+				if took := time.Since(began); got != test.want || (took-test.took).Abs() > maxRetryPause {
 					t.Errorf("got %v after %v, want %v after %v", got, took, test.want, test.took)
 				}
 			})

@@ -40,6 +40,9 @@ const (
 	// latchStep is the unit in which that wait is counted. A stall of the whole process uses up only
 	// one step, so the commands keep their order afterwards.
 	latchStep = 100 * time.Millisecond
+	// latchCredit is the waiting time that is forgiven when the queue advances. It is well below the
+	// stores' timeouts, so that commands do not wait in line to fail during an outage.
+	latchCredit = 500 * time.Millisecond
 )
 
 // effect classifies what a command can do to locks. The zero value is invalid, so that each command
@@ -164,7 +167,7 @@ func (t *ticket) await(ctx context.Context) {
 
 // acquire waits for g, which is t.guard or t.rank, until latchTimeout has passed or ctx is done.
 //
-// Time does not count while the queue of t.guard advances. If the commands in a long queue gave up,
+// The wait continues while the queue of t.guard advances. If the commands in a long queue gave up,
 // they would all run concurrently and make each other's commits fail. That exception does not apply
 // to t.rank, where later commands can keep moving ahead of this one.
 func (t *ticket) acquire(ctx context.Context, g *latch.Guard) {
@@ -174,9 +177,10 @@ func (t *ticket) acquire(ctx context.Context, g *latch.Guard) {
 			return
 		}
 		blocker := g.Blocker()
-		if blocker == previous || g == t.rank {
-			waited += latchStep
+		if g == t.guard && blocker != previous {
+			waited = max(0, waited-latchCredit)
 		}
+		waited += latchStep
 		previous = blocker
 	}
 	if !t.timedOut {
