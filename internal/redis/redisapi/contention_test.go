@@ -23,9 +23,9 @@ type distantStore struct {
 	handler func(context.Context, []byte) bool
 }
 
-func (s *distantStore) Get(ctx context.Context, key string) (holdfast.Lock, error) {
+func (s *distantStore) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
 	defer time.Sleep(s.latency)
-	return s.Store.Get(ctx, key)
+	return s.Store.GetMulti(ctx, keys)
 }
 
 func (s *distantStore) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
