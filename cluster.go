@@ -26,6 +26,10 @@ type Node struct {
 	// Lag is the number of log entries by which the node trails the most up-to-date reachable node,
 	// usually the leader. It is zero while the node is unreachable.
 	Lag uint64 `json:"lag"`
+
+	// Problem explains why a reachable node cannot store changes, for example because its disk is
+	// read-only. It is empty for a healthy node.
+	Problem string `json:"problem,omitempty"`
 }
 
 // Role is the current role of a node in its cluster.

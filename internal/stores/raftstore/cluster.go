@@ -45,6 +45,7 @@ func (s *Store) Cluster(ctx context.Context) (holdfast.Cluster, error) {
 		}
 		if r := replies[i]; r != nil {
 			node.Role, node.API, node.Lag = roleOf(member, leader), r.API, furthest-r.Applied
+			node.Problem = r.DiskProblem
 		}
 	}
 	slices.SortFunc(c.Nodes, func(a, b holdfast.Node) int { return strings.Compare(a.ID, b.ID) })
@@ -104,7 +105,10 @@ func (s *Store) handlePeerRequest(q peers.Request) peers.Response {
 	}
 	switch q.Op {
 	case peers.OpState:
-		return peers.Response{API: s.options.Node.API, Applied: s.raft.AppliedIndex(), Last: s.raft.LastIndex(), Level: s.knownLevel()}
+		return peers.Response{
+			API: s.options.Node.API, Applied: s.raft.AppliedIndex(), Last: s.raft.LastIndex(), Level: s.knownLevel(),
+			DiskProblem: s.diskProblem(),
+		}
 	case peers.OpJoin:
 		return s.members.admit(q)
 	case peers.OpMember:

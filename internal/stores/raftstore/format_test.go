@@ -88,7 +88,7 @@ func kept(t *testing.T, dir, name string) []byte {
 	return b
 }
 
-// writeFormat1 writes a history with every kind of command.
+// writeFormat1 writes a history with every kind of command that the first format had.
 func writeFormat1(t *testing.T, dir string) {
 	shared := []holdfast.Ask{{Key: "pool", Mode: holdfast.Shared, Limit: 2}, {Key: "docs/☂", Mode: holdfast.Shared}}
 	lock := func(uid string, wait bool, keys ...holdfast.Ask) *table.Command {

@@ -159,14 +159,14 @@ func (s *Store) transferLeadership(ctx context.Context) error {
 	defer cancel()
 	next, ok := s.successor(ctx)
 	if !ok {
-		return errors.New("no other node is responding")
+		return errors.New("no other node is responding and has a working disk")
 	}
 	return awaitFuture(ctx, func() raft.Future { return s.raft.LeadershipTransferToServer(next.ID, next.Address) })
 }
 
 // successor chooses the node to transfer leadership to: the reachable voter that has applied the
 // most entries. The choice is not left to Raft, because Raft considers only replication progress
-// and could pick a node that has since died.
+// and could pick a node that has since died or lost its disk.
 func (s *Store) successor(ctx context.Context) (next raft.Server, ok bool) {
 	// Limit the time spent on choosing, so that enough time remains for the transfer itself.
 	ctx, cancel := context.WithTimeout(ctx, min(s.options.Node.electionTimeout(), s.options.Timeout/2))
@@ -174,7 +174,7 @@ func (s *Store) successor(ctx context.Context) (next raft.Server, ok bool) {
 	voters := otherVoters(s.members.servers(), s.members.identity.ID)
 	var furthest uint64
 	for i, r := range s.members.queryStates(ctx, voters) {
-		if r != nil && (!ok || r.Applied > furthest) {
+		if r != nil && r.DiskProblem == "" && (!ok || r.Applied > furthest) {
 			next, furthest, ok = voters[i], r.Applied, true
 		}
 	}

@@ -154,7 +154,7 @@ func (l LocalLeader) RemoveNode(ctx context.Context, id string) error {
 
 // checkMajorityWithout checks that removing node id would leave a quorum of reachable voters.
 // Without a quorum, the removal could not commit, and the cluster could not even admit a
-// replacement node. The possible errors are:
+// replacement node. A voter with a failed disk counts as unreachable. The possible errors are:
 //   - CodeUnavailable, if the cluster already lacks a quorum;
 //   - CodeInvalid, if the cluster has a quorum now but would lose it through the removal.
 func (m *membership) checkMajorityWithout(ctx context.Context, id string) error {
@@ -167,7 +167,7 @@ func (m *membership) checkMajorityWithout(ctx context.Context, id string) error 
 				continue
 			}
 			all++
-			if replies[i] != nil {
+			if replies[i] != nil && replies[i].DiskProblem == "" {
 				reachable++
 			}
 		}
@@ -179,7 +179,7 @@ func (m *membership) checkMajorityWithout(ctx context.Context, id string) error 
 	case !majority(""):
 		return holdfast.Unavailable(nil, "too few nodes are reachable to remove one")
 	}
-	return holdfast.Invalid("id: without node %q too few reachable nodes would remain; restart the unreachable nodes, or remove them first", id)
+	return holdfast.Invalid("id: without node %q too few reachable nodes would remain; repair or remove the failed nodes first", id)
 }
 
 func membershipError(err error) error {

@@ -546,6 +546,6 @@ func (c *simClient) List(ctx context.Context, req holdfast.ListRequest) (holdfas
 // storage returns a simulated disk for a store.
 func storage(d *raftsim.Disk) func(disk.Options) (disk.Storage, error) {
 	return func(disk.Options) (disk.Storage, error) {
-		return disk.Storage{Logs: d, Stable: d, Snapshots: d, Close: func() error { return nil }}, nil
+		return disk.Storage{Logs: d, Stable: d, Snapshots: d, Probe: d.Probe, Close: func() error { return nil }}, nil
 	}
 }

@@ -67,6 +67,7 @@ func TestHeaderShowsTheHealthOfTheCluster(t *testing.T) {
 	lamps := map[string]bool{}
 	for _, test := range []struct{ leader, role, want string }{
 		{"n1", "follower", "Live"}, {"n1", "away", "1 of 3 nodes unreachable"}, {"", "away", "No leader"},
+		{"n1", `follower","problem":"cannot write to the disk`, "Disk failure on n3"},
 	} {
 		p := serve(t, answering(strings.NewReplacer("LEADER", test.leader, "ROLE", test.role).Replace(cluster))).browse(desktop).waitLive()
 		p.wantShown("nodes", "n3")

@@ -29,10 +29,11 @@ type Disk struct {
 
 	MaxWrite       time.Duration // maximum duration of a write
 	Full           bool
+	ReadOnly       bool   // writes and probes fail with EROFS, until the next crash
 	FullAfterIndex uint64 // log entries above this index fail with ENOSPC; zero means no limit
 	FailDeletes    bool   // deleting log entries fails with ENOSPC
 
-	LogDelay time.Duration // added to every log write
+	LogDelay time.Duration // added to every log write and probe
 	PowerCut *PowerCut     // nil if none is scheduled
 	afterCut *Disk         // the state of the disk after a power cut, or nil
 
@@ -131,6 +132,10 @@ func (d *Disk) write(kind writeKind, change func(*diskState)) error {
 	if kind == writeLog {
 		took += d.LogDelay
 	}
+	if d.ReadOnly {
+		d.mu.Unlock()
+		return syscall.EROFS
+	}
 	if d.Full {
 		d.mu.Unlock()
 		time.Sleep(took)
@@ -156,6 +161,18 @@ func (d *Disk) write(kind writeKind, change func(*diskState)) error {
 	if cut != nil && cut.Written {
 		d.afterCut = d.crashed()
 	}
+	return nil
+}
+
+// Probe simulates a test write, which stores nothing and needs no free space.
+func (d *Disk) Probe() error {
+	d.mu.Lock()
+	readOnly, delay := d.ReadOnly, d.LogDelay
+	d.mu.Unlock()
+	if readOnly {
+		return syscall.EROFS
+	}
+	time.Sleep(delay)
 	return nil
 }
 

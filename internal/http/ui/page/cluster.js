@@ -25,6 +25,8 @@ export async function start(onHealth) {
 
 function problemOf({ leader, nodes }) {
   if (!leader) return { level: "down", text: "No leader" };
+  const failed = nodes.find(({ problem }) => problem);
+  if (failed) return { level: "degraded", text: `Disk failure on ${failed.id}` };
   const unreachable = nodes.filter(({ role }) => role === "away").length;
   return unreachable > 0 ? { level: "degraded", text: `${number(unreachable)} of ${count(nodes.length, "node")} unreachable` } : undefined;
 }
@@ -38,8 +40,8 @@ function draw({ id, leader, term, applied, nodes, problem }) {
     mark(element, "role", node.role);
     say(name, node.id);
     say(role, node.role === "away" ? "unreachable" : node.role);
-    mark(lag, "behind", node.lag > 0);
-    say(lag, node.role === "away" ? "" : node.lag > 0 ? `${count(node.lag, "entry", "entries")} behind` : "up to date");
+    mark(lag, "behind", node.lag > 0 || Boolean(node.problem));
+    say(lag, node.role === "away" ? "" : node.problem ? "disk failure" : node.lag > 0 ? `${count(node.lag, "entry", "entries")} behind` : "up to date");
     say(api, node.api ?? node.peer);
   });
 }

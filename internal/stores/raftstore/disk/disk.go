@@ -53,8 +53,9 @@ type Storage struct {
 	Logs            raft.LogStore
 	Stable          raft.StableStore
 	Snapshots       raft.SnapshotStore
-	WaitingForSpace func() bool // reports whether a write is being retried on a full disk; may be nil
-	Lost            func() bool // implements Disk.IsLost; may be nil
+	WaitingForSpace func() bool  // reports whether a write is being retried on a full disk; may be nil
+	Lost            func() bool  // implements Disk.IsLost; may be nil
+	Probe           func() error // tests whether the disk accepts a write, without changing any state
 	Close           func() error
 }
 
@@ -120,7 +121,9 @@ func OpenStorage(options Options) (_ Storage, err error) {
 		log.Close()
 		return Storage{}, fmt.Errorf("the snapshots in %s cannot be used: %w", options.Dir, err)
 	}
-	return Storage{log, log, snapshots, log.WaitingForSpace, newLostCheck(options.Dir), func() error {
-		return errors.Join(log.Close(), lock.Close())
-	}}, nil
+	return Storage{
+		Logs: log, Stable: log, Snapshots: snapshots, WaitingForSpace: log.WaitingForSpace, Lost: newLostCheck(options.Dir),
+		Probe: func() error { return probe(lock) },
+		Close: func() error { return errors.Join(log.Close(), lock.Close()) },
+	}, nil
 }

@@ -9,8 +9,8 @@ import (
 	"holdfast/internal/platform/stats"
 )
 
-// Log wraps Raft's log store to measure write latency, expose stalled writes, and signal when a
-// snapshot is due.
+// Log wraps Raft's log store to measure write latency, expose stalled and failed writes, and signal
+// when a snapshot is due.
 //
 // Raft takes a snapshot after a fixed number of entries, regardless of their size. A busy store
 // writes entries of about 40 KB, so the default of 65,536 entries would fill 2 GiB and take minutes
@@ -34,6 +34,13 @@ type Log struct {
 
 	limit    int64        // upper bound for the result of the Limit method, in bytes
 	snapshot atomic.Int64 // size of the last snapshot, in bytes
+
+	failure atomic.Pointer[failedWrite] // nil unless the last write failed
+}
+
+type failedWrite struct {
+	index uint64 // of the first entry
+	err   error
 }
 
 // minSnapshotGrowth is the minimum log growth between snapshots, in bytes. Replaying this much
@@ -67,11 +74,24 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	defer l.WriteBegan.Store(0)
 	err := l.LogStore.StoreLogs(entries)
 	l.WriteTime.AddSince(began)
-	if err == nil {
-		l.Entries.Add(uint64(len(entries)))
-		l.grow(entries)
+	if err != nil {
+		l.failure.Store(&failedWrite{entries[0].Index, err})
+		return err
 	}
-	return err
+	l.failure.Store(nil)
+	l.Entries.Add(uint64(len(entries)))
+	l.grow(entries)
+	return nil
+}
+
+// WriteError returns the error of the last write, or nil if that write succeeded. It also returns
+// nil once the given index of the last applied entry has reached the failed write: the node has
+// then stored a snapshot instead, and Raft will not retry the write.
+func (l *Log) WriteError(applied uint64) error {
+	if failure := l.failure.Load(); failure != nil && failure.index > applied {
+		return failure.err
+	}
+	return nil
 }
 
 // grow adds the size of the entries to l.Grown. If the total reaches l.Limit(), it signals l.Due.

@@ -75,6 +75,8 @@ type Response struct {
 	Term    uint64 `json:"term,omitempty"`
 
 	Level table.Level `json:"level,omitempty"` // state: the highest table level that the node supports
+
+	DiskProblem string `json:"disk_problem,omitempty"` // state: why the node cannot write to its disk
 }
 
 const maxMessageSize = 64 << 10 // limit for a request or response, in bytes
