@@ -35,6 +35,8 @@ type endpoint struct {
 	pingedAt clock.Instant // when the last shared ping finished
 	pinged   pingResult
 
+	reconnects reconnectLimit
+
 	waiterCheck  *downCheck // shared by the waiting HTTP requests
 	watcherCheck *downCheck // shared by the event streams
 }

@@ -30,7 +30,7 @@ type lazyStream struct {
 	endpoint  *endpoint
 	closeIdle bool // close the stream when no call is using it
 
-	current atomic.Pointer[stream] // nil until the first stream is opened; may be a closed stream
+	current atomic.Pointer[stream] // nil at first and after retire; may be a closed stream
 
 	mu        sync.Mutex
 	dialing   *dialAttempt
@@ -253,5 +253,17 @@ func (l *lazyStream) close() {
 func (l *lazyStream) drain() {
 	if s := l.current.Load(); s != nil {
 		s.drain()
+	}
+}
+
+// retire makes the next call open a new stream. The old stream is drained in the background.
+func (l *lazyStream) retire() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s := l.current.Swap(nil); s != nil {
+		go s.drain()
+	}
+	if l.overflow != nil {
+		l.overflow.retire()
 	}
 }

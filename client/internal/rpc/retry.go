@@ -67,6 +67,9 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 			return body, nil
 		}
 		if ctx.Err() != nil {
+			if call.isRenewal() { // other calls have deadlines that say nothing about the server
+				server.reconnect(failed, began)
+			}
 			call.Abandoned = r.outcomeUnknown || failed.OutcomeUnknown
 			return nil, ContextError(ctx)
 		}
@@ -82,6 +85,9 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 			c.servers.markFailed(server)
 		}
 		r.add(failed, began)
+		if server.reconnect(failed, began) && r.urgent {
+			r.retryAfter = 0 // it came from the node that the client is leaving
+		}
 		last, roundOver := r.next(failed, call.NoRetry, int(c.servers.count.Load()), c.served.Load())
 		if last != nil {
 			return nil, r.finalError(last)

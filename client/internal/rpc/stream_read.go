@@ -151,6 +151,9 @@ func (s *stream) takeCalls(responses []wire.Response, calls []*pendingCall) ([]*
 		if response.Status <= 0 {
 			return calls, errors.New("a response has no status")
 		}
+		if response.Status < http.StatusInternalServerError {
+			s.served = s.received.Load()
+		}
 		call := s.pending[response.ID]
 		if call != nil {
 			delete(s.pending, response.ID)
@@ -237,13 +240,14 @@ func (s *stream) abandon(call *pendingCall, cause error) ([]byte, *failure) {
 	// The request may reach the server if it has been written, or if the stream is still open and
 	// will therefore write it.
 	mayArrive := call.id <= s.writtenID || s.err == nil
+	othersServed := s.err == nil && s.served > call.received
 	cause = cmp.Or(cause, s.err)
 	s.mu.Unlock()
 	if finished {
 		s.close(errClosed)
 	}
 	failed := noResponse(s.endpoint.url, cause)
-	failed.OutcomeUnknown = mayArrive
+	failed.OutcomeUnknown, failed.othersServed = mayArrive, othersServed
 	return nil, failed
 }
 

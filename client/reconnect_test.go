@@ -1,0 +1,156 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"holdfast"
+	"holdfast/client"
+	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/platform/timing"
+)
+
+// faultyNode is a node whose new calls can be delayed or rejected.
+type faultyNode struct {
+	storeapi.Store
+	fault atomic.Pointer[nodeFault]
+}
+
+type nodeFault struct {
+	delay time.Duration
+	err   error
+}
+
+// noLeader is how a node behaves when it is cut off from its cluster.
+var noLeader = &nodeFault{3 * time.Second, holdfast.Unavailable(nil, "there is no leader at the moment")}
+
+func (n *faultyNode) admit(ctx context.Context) error {
+	fault := n.fault.Load()
+	if fault == nil {
+		return nil
+	}
+	timing.Sleep(ctx, fault.delay)
+	return fault.err
+}
+
+func (n *faultyNode) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
+	if err := n.admit(ctx); err != nil {
+		return holdfast.Extension{}, err
+	}
+	return n.Store.Extend(ctx, req)
+}
+
+func (n *faultyNode) Check(ctx context.Context, keys []string) (bool, error) {
+	if err := n.admit(ctx); err != nil {
+		return false, err
+	}
+	return n.Store.Check(ctx, keys)
+}
+
+// behindBalancer gives w.client one address, which leads to the returned node. After a call of
+// markDown, new connections reach a healthy node instead.
+func (w *world) behindBalancer(options client.Options) (node *faultyNode, markDown func()) {
+	node = &faultyNode{Store: w.store}
+	w.network.serve(w.t, "faulty", node)
+	var down atomic.Bool
+	transport := w.network.transport(w.t)
+	transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		if down.Load() {
+			return w.network.dial(ctx, network, "one:80")
+		}
+		return w.network.dial(ctx, network, "faulty:80")
+	}
+	options.Transport = transport
+	w.client = connectWith(w.t, options, "balancer")
+	return node, func() { down.Store(true) }
+}
+
+func overStreamAndHTTP(t *testing.T, run func(t *testing.T, w *world, plain bool)) {
+	for _, plain := range []bool{false, true} {
+		t.Run(fmt.Sprint("plain=", plain), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, w *world) { run(t, w, plain) })
+		})
+	}
+}
+
+// With the shorter TTL, a renewal times out before the node rejects it.
+func TestOwnerWithOneAddressLeavesIsolatedNode(t *testing.T) {
+	for _, ttl := range []time.Duration{10 * time.Second, 20 * time.Second} {
+		overStreamAndHTTP(t, func(t *testing.T, w *world, plain bool) {
+			node, markDown := w.behindBalancer(client.Options{Plain: plain})
+			held := w.hold(client.Exp(ttl))
+			node.fault.Store(noLeader)
+			markDown()
+			time.Sleep(3 * ttl)
+			w.wantHeld(held)
+			if total, open := w.network.connections(), w.network.open(); total != 2 || open != 1 {
+				t.Errorf("TTL %v: %d of %d connections are open, want 1 of 2", ttl, open, total)
+			}
+		})
+	}
+}
+
+func TestReconnectLeavesWaiterOnItsConnection(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		node, markDown := w.behindBalancer(client.Options{})
+		time.AfterFunc(time.Second, func() {
+			node.fault.Store(noLeader)
+			markDown()
+			if _, err := w.client.Check(t.Context(), []string{"x"}); err != nil || w.network.open() != 2 {
+				t.Errorf("got %v with %d open connections, want success with 2", err, w.network.open())
+			}
+		})
+		w.waitBehind(20 * time.Second)
+		time.Sleep(time.Second)
+		if open := w.network.open(); open != 1 {
+			t.Errorf("%d connections are open after the wait, want 1", open)
+		}
+	})
+}
+
+func TestReconnectsDuringAnOutageAreLimited(t *testing.T) {
+	overStreamAndHTTP(t, func(t *testing.T, w *world, plain bool) {
+		node, _ := w.behindBalancer(client.Options{Plain: plain, Patience: -1})
+		node.fault.Store(&nodeFault{100 * time.Millisecond, noLeader.err})
+		for range 300 {
+			if _, err := w.client.Check(t.Context(), []string{"x"}); err == nil {
+				t.Fatal("a call succeeded during the outage")
+			}
+		}
+		if got := w.network.connections(); got != 7 {
+			t.Errorf("got %d connections in 30 s, want the first and one each after 0, 1, 3, 7, 15 and 23 s", got)
+		}
+	})
+}
+
+func TestClientKeepsItsStream(t *testing.T) {
+	for name, test := range map[string]struct {
+		fault  *nodeFault
+		option client.Option
+	}{
+		"busy server": {&nodeFault{0, &holdfast.Error{Code: holdfast.CodeLimit, Message: "busy", Busy: true}}, client.Exp(10 * time.Second)},
+		"slow server": {&nodeFault{3 * time.Second, nil}, client.Exp(10 * time.Second)},
+		"bound lock":  {&nodeFault{0, noLeader.err}, client.Bind()},
+	} {
+		inVirtualTime(t, func(t *testing.T, w *world) {
+			node, _ := w.behindBalancer(client.Options{})
+			w.hold(test.option, client.UntilUnlock())
+			node.fault.Store(test.fault)
+			for range 7 {
+				time.Sleep(time.Second)
+				if _, err := w.client.Lock(t.Context(), holdfast.LockRequest{UID: "me", Keys: holdfast.Keys("y")}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			node.fault.Store(nil)
+			if got := w.network.connections(); got != 1 {
+				t.Errorf("%s: got %d connections, want 1", name, got)
+			}
+			time.Sleep(test.fault.delay)
+		})
+	}
+}
