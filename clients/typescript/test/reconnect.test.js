@@ -1,0 +1,89 @@
+// A client whose only address is a load balancer that leaves connections open.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect, createServer } from "node:net";
+import { suite, test } from "node:test";
+import { Holdfast } from "holdfast-client";
+import { ReconnectLimit } from "../dist/reconnect.js";
+import { serve, untilWaiting } from "./server.js";
+import { useVirtualTime } from "./virtual.js";
+
+const unavailable = { status: 503, error: "unavailable", message: "no leader" };
+const busy = { status: 429, error: "limit", message: "busy", busy: true };
+
+/** Returns `rejection` in the form of `response`, which is an HTTP response or a short WebSocket frame. */
+function replaceResponse(response, rejection) {
+  if (response.startsWith("HTTP")) {
+    const body = JSON.stringify(rejection);
+    return `HTTP/1.1 ${rejection.status} Error\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
+  }
+  const body = JSON.stringify({ id: JSON.parse(response.slice(2)).id, ...rejection });
+  return Buffer.from([0x81, body.length, ...Buffer.from(body)]);
+}
+
+/** Starts a TCP proxy. After a call of `reject`, the existing connections reject every check. */
+async function balancer(t, url) {
+  const connections = [];
+  const proxy = createServer((client) => {
+    const server = connect(new URL(url).port, "127.0.0.1");
+    const connection = { client };
+    connections.push(connection);
+    client.on("error", () => {}).on("close", () => server.destroy()).pipe(server);
+    server.on("error", () => {}).on("data", (data) => {
+      const rejects = connection.rejection && data.includes('"locked":');
+      client.write(rejects ? replaceResponse(data.toString("latin1"), connection.rejection) : data);
+    });
+  }).listen(0, "127.0.0.1");
+  await once(proxy, "listening");
+  t.after(() => {
+    for (const { client } of connections) client.destroy();
+    proxy.close();
+  });
+  const reject = (rejection) => connections.forEach((connection) => (connection.rejection = rejection));
+  return { url: `http://127.0.0.1:${proxy.address().port}`, reject };
+}
+
+for (const [name, options] of [["a stream", {}], ["plain HTTP", { headers: { "x-team": "billing" } }]]) {
+  suite(`one address, over ${name}`, { timeout: 120_000 }, () => {
+    /** Returns a client that does not retry. Over HTTP, it has several pooled connections. */
+    async function connected(t) {
+      const { url } = await serve(t);
+      const proxy = await balancer(t, url);
+      const holdfast = new Holdfast(proxy.url, { ...options, patience: 0 });
+      const direct = new Holdfast(url);
+      const grant = await direct.lock("x", { exp: 120_000 });
+      const waiter = holdfast.lock("x", { wait: 120_000 });
+      await untilWaiting(direct, "x", 1);
+      await Promise.all(["a", "b", "c"].map((key) => holdfast.check(key)));
+      return { proxy, holdfast, handOver: () => Promise.all([waiter, direct.unlock(grant)]) };
+    }
+
+    test("a client leaves a node that cannot serve, without interrupting its waiter", async (t) => {
+      const { proxy, holdfast, handOver } = await connected(t);
+      proxy.reject(unavailable);
+      await assert.rejects(holdfast.check("x"), { code: "unavailable" });
+      assert.equal(await holdfast.check("x"), true);
+      await handOver();
+    });
+
+    test("a client stays on a busy node", async (t) => {
+      const { proxy, holdfast, handOver } = await connected(t);
+      proxy.reject(busy);
+      await assert.rejects(holdfast.check("x"), { code: "limit" });
+      await assert.rejects(holdfast.check("x"), { code: "limit" });
+      await handOver();
+    });
+  });
+}
+
+test("reconnects become less frequent during an outage", async (t) => {
+  const advance = useVirtualTime(t);
+  const limit = new ReconnectLimit();
+  const allowed = [];
+  for (let second = 0; second < 64; second++) {
+    const outage = second < 30 || second >= 60;
+    if (outage && limit.allow({ monotonic: performance.now() })) allowed.push(second);
+    await advance(1_000);
+  }
+  assert.deepEqual(allowed, [0, 1, 3, 7, 15, 23, 60, 61, 63]);
+});
