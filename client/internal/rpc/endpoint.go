@@ -36,6 +36,7 @@ type endpoint struct {
 	pinged   pingResult
 
 	reconnects reconnectLimit
+	readiness  readiness
 
 	waiterCheck  *downCheck // shared by the waiting HTTP requests
 	watcherCheck *downCheck // shared by the event streams
@@ -44,6 +45,7 @@ type endpoint struct {
 func newEndpoint(c *Caller, server *url.URL, transport http.RoundTripper) *endpoint {
 	e := &endpoint{caller: c, url: server, host: server.Host, transport: transport, pinging: make(chan struct{}, 1)}
 	e.stream = &lazyStream{endpoint: e}
+	e.readiness.turn = make(chan struct{}, 1)
 	e.waiterCheck = newDownCheck(e, waiterCheckEvery, waiterPatience)
 	e.watcherCheck = newDownCheck(e, watcherCheckEvery, watcherPatience)
 	return e

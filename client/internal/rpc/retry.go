@@ -62,7 +62,12 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 		if call.Lock.Wait > 0 && call.waitUntil.IsZero() {
 			call.waitUntil = began.Add(call.Lock.Wait)
 		}
+		stopWatching := func() bool { return false }
+		if r.failures > 0 && r.timeout > 0 && call.waitUntil.After(began) && !c.forwards {
+			stopWatching = c.watchRecovery(ctx)
+		}
 		server, body, failed := c.tryEvicting(ctx, call, r.timeout)
+		recovered := stopWatching()
 		if failed == nil {
 			return body, nil
 		}
@@ -83,6 +88,9 @@ func (c *Caller) Do(ctx context.Context, call *Call) ([]byte, error) {
 		}
 		if failed.retry && !failed.atFileLimit() {
 			c.servers.markFailed(server)
+		}
+		if recovered && failed.mayHaveQueued() { // this failure starts a new outage
+			r = retries{timeout: r.timeout, outcomeUnknown: r.outcomeUnknown}
 		}
 		r.add(failed, began)
 		if server.reconnect(failed, began) && r.urgent {

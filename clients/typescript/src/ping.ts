@@ -10,7 +10,7 @@ export const pingEvery = 4_000;
 const downCheck = { every: 1_500, patience: 2_000 };
 
 /** Pings a server. It rejects with the reason of the signal, or with an interruption by a framework. */
-type Ping = (signal: AbortSignal | undefined) => Promise<Reply | Failure>;
+export type Ping = (signal: AbortSignal | undefined) => Promise<Reply | Failure>;
 
 /** Lets concurrent callers share one ping. */
 export class SharedPing {

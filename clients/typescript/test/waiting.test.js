@@ -42,7 +42,7 @@ suite("waiting HTTP requests", { timeout: 120_000 }, () => {
     const fetch = async ({ host, pathname }, init) => {
       if (pathname === "/withdraw") return withdrawn();
       if (pathname === "/ping" && !(stalled && host === "one")) return new Response("pong");
-      if (host === "two") moved++;
+      if (host === "two" && pathname === "/lock") moved++;
       return respond(init);
     };
     const errors = startWaiters(t, new Holdfast(["http://one", "http://two"], { fetch }), 20);
