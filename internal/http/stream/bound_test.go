@@ -210,6 +210,32 @@ func TestBoundHoldIsReleasedThoughTheStoreIsSlow(t *testing.T) {
 	}
 }
 
+// pruneBoundHolds makes the server prune the holds that are bound to c. Of the caller's holds,
+// wantLocked must remain in the store and wantBound must remain bound. The server prunes only once,
+// when c exceeds 1,024 holds, so the store must have expired all other holds by then.
+func pruneBoundHolds(t *testing.T, s *testServer, c *apitest.Stream, wantLocked, wantBound int) {
+	t.Helper()
+	for i := range 1024 - s.handler.Stats().BoundHolds {
+		c.Send(boundLock("w", fmt.Sprint(i), "1"))
+		c.Next().WantStatus(200)
+	}
+	time.Sleep(2 * time.Millisecond) // the server's own record of each deadline must pass too
+	apitest.Eventually(t, func() string {
+		if page, err := s.Service.List(t.Context(), holdfast.ListRequest{}); err != nil || len(page.Locks) != wantLocked {
+			return fmt.Sprintf("the store lists %d locks, %v; want %d", len(page.Locks), err, wantLocked)
+		}
+		return ""
+	})
+	c.Send(boundLock("w", "last", oneHour))
+	c.Next().WantStatus(200)
+	apitest.Eventually(t, func() string {
+		if n := s.handler.Stats().BoundHolds; n != wantBound+1 {
+			return fmt.Sprintf("%d holds are bound, want %d", n, wantBound+1)
+		}
+		return ""
+	})
+}
+
 func TestEndedHoldsAreNotBound(t *testing.T) {
 	s := open(t)
 	count := func() int { return s.handler.Stats().BoundHolds }
@@ -235,23 +261,12 @@ func TestEndedHoldsAreNotBound(t *testing.T) {
 	if count() != 1 {
 		t.Errorf("%d holds are bound after an extension with bind, want 1", count())
 	}
-	// Expired holds are removed from the count from time to time.
-	for i := range 2500 {
-		c.Send(fmt.Sprintf(`{"id":1,"op":"lock","uid":"w","keys":"%d","exp":1,"bind":true}`, i))
-		c.Next().WantStatus(200)
-	}
-	apitest.Eventually(t, func() string {
-		if n := count(); n > 2400 {
-			return fmt.Sprintf("%d holds are bound, want 2400 at most", n)
-		}
-		return ""
-	})
+	pruneBoundHolds(t, s, c, 1, 1)
 }
 
 // A shorter exp does not move the deadline of a hold, so it must not end its binding either.
 func TestBoundHoldsThatAreAskedForAgainStayBound(t *testing.T) {
 	s := openOver(t, openStore(t), shortGrace)
-	count := func() int { return s.handler.Stats().BoundHolds }
 	c := s.OpenStream()
 	ask := func(request string) {
 		t.Helper()
@@ -264,15 +279,7 @@ func TestBoundHoldsThatAreAskedForAgainStayBound(t *testing.T) {
 	ask(`{"id":1,"op":"extend","uid":"u","exp":1}`)
 	ask(`{"id":1,"op":"lock","uid":"u","keys":"d","mode":"shared","exp":3600000,"bind":true}`)
 	ask(`{"id":1,"op":"lock","uid":"u","keys":"d","exp":1,"bind":true}`) // another version
-	for i := range 1100 {                                                // beyond 1,024 holds the server forgets those that have expired
-		ask(fmt.Sprintf(`{"id":1,"op":"lock","uid":"w","keys":"%d","exp":1,"bind":true}`, i))
-	}
-	apitest.Eventually(t, func() string {
-		if n := count(); n > 1000 {
-			return fmt.Sprintf("%d holds are bound, want 1000 at most", n)
-		}
-		return ""
-	})
+	pruneBoundHolds(t, s, c, 4, 5)                                       // both fencing tokens of d are bound
 	c.Close()
 	apitest.Eventually(t, func() string {
 		if locked, _ := s.Service.Check(t.Context(), []string{"a", "b", "c", "d"}); locked {
@@ -361,21 +368,9 @@ func TestBoundHoldWithALaterDeadlineStaysBound(t *testing.T) {
 	s := openOver(t, openStore(t), shortGrace)
 	s.Lock("u", "a") // for an hour
 	c := s.OpenStream()
-	ask := func(request string) {
-		t.Helper()
-		c.Send(request)
-		c.Next().WantStatus(200)
-	}
-	ask(`{"id":1,"op":"lock","uid":"u","keys":["a","b"],"exp":1,"bind":true}`)
-	for i := range 1100 { // beyond 1,024 holds the server forgets those that have expired
-		ask(fmt.Sprintf(`{"id":1,"op":"lock","uid":"w","keys":"%d","exp":1,"bind":true}`, i))
-	}
-	apitest.Eventually(t, func() string {
-		if n := s.handler.Stats().BoundHolds; n > 1000 {
-			return fmt.Sprintf("%d holds are bound, want 1000 at most", n)
-		}
-		return ""
-	})
+	c.Send(`{"id":1,"op":"lock","uid":"u","keys":["a","b"],"exp":1,"bind":true}`)
+	c.Next().WantStatus(200)
+	pruneBoundHolds(t, s, c, 1, 1)
 	c.Close()
 	apitest.Eventually(t, func() string {
 		if locked, _ := s.Service.Check(t.Context(), []string{"a"}); locked {
