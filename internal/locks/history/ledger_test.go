@@ -83,6 +83,19 @@ func TestMergeLedgerKeepsAGapThatOpenedLater(t *testing.T) {
 	}
 }
 
+// Neither node knows the runs before the end of the earlier gap.
+func TestMergeLedgerKeepsTheCommonPartOfTwoGaps(t *testing.T) {
+	for otherEnd, want := range map[int64]int64{1000: 1000, 3000: 2000} {
+		r, other := newRecorder(t, 0), New(0)
+		r.MissedRuns(2000)
+		other.MissedRuns(otherEnd)
+		err := r.MergeLedger(other.AppendLedger(nil), timeOf(2000))
+		if got := r.ledger.Gaps().Missed; err != nil || !got.Equal(timeOf(want)) {
+			t.Errorf("the other gap ends at %d: got %v, %v; want %v", otherEnd, got, err, timeOf(want))
+		}
+	}
+}
+
 func FuzzMergeLedger(f *testing.F) {
 	r := newRecorder(f, 0)
 	r.failed("billing/1")
