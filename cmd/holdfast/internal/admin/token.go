@@ -168,11 +168,15 @@ func (c *tokenNewCommand) Run() error {
 	return nil
 }
 
-type tokenLsCommand struct{ authFile }
+type tokenLsCommand struct {
+	authFile
+	output.TableFlags
+}
 
 func (tokenLsCommand) Help() string {
 	return `Prints one line per entry: its name, how the client is identified, the uid prefix that
-it may use (* for any), and its permissions.
+it may use, and its permissions. An entry that may use any uid has "(any)" on a terminal,
+and "*" otherwise. On a terminal, a column is omitted if all entries have its default.
 
 Examples:
 
@@ -184,14 +188,23 @@ func (c *tokenLsCommand) Run() error {
 	if err != nil {
 		return err
 	}
-	t := output.NewTable("NAME", "IDENTIFIED BY", "UIDS", "PERMISSIONS")
+	t := c.NewTable(
+		output.Column{Heading: "NAME", Kind: output.Name},
+		output.Column{Heading: "IDENTIFIED BY", Kind: output.Text, Optional: true, Default: "token", Drop: 1},
+		output.Column{Heading: "UIDS", Kind: output.Name, Optional: true, Default: "(any)"},
+		output.Column{Heading: "PERMISSIONS", Kind: output.Name},
+	)
+	anyUID := "*" // scripts rely on it, but people would take it for a wildcard
+	if t.Human {
+		anyUID = "(any)"
+	}
 	for _, e := range file.Entries {
 		by := "token"
 		if e.Certificate != "" {
 			by = "certificate " + e.Certificate
 		}
 		rights := lists.Map(e.Grants, func(g auth.Grant) string { return g.Prefix + "=" + g.Verbs.String() })
-		t.Row(e.Name, by, cmp.Or(e.UID, "*"), strings.Join(rights, " "))
+		t.Row(e.Name, by, cmp.Or(e.UID, anyUID), strings.Join(rights, " "))
 	}
 	return t.Flush()
 }

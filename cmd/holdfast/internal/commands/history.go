@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"holdfast"
@@ -26,6 +25,7 @@ type History struct {
 	Limit  settings.Count    `default:"100" placeholder:"N" help:"Show only the newest N entries. (default ${default})"`
 	Key    string            `arg:"" optional:"" complete:"@key" help:"Show only this key. (default: all keys)"`
 
+	output.TableFlags
 	connect.JSONFlags
 }
 
@@ -35,6 +35,9 @@ output also lists requests that waited, and requests that were rejected to
 prevent a deadlock. Entries are normally listed newest first. With --at or --to,
 locks are listed before requests, and each group starts with its oldest entry.
 Times are local, and a time without a date means its most recent occurrence.
+
+To fit the terminal, the list shortens long values and omits columns; see --wide.
+STATE then also shows if a job failed, or a lock expired or was force-released.
 
 If stdout is not a terminal, columns are separated by tabs, and times are in
 RFC 3339 format. The columns are then: key, state ("held", "skipped", "waited",
@@ -118,7 +121,7 @@ func (c *History) Run() error {
 			fmt.Println("no locks and no waiting requests found" + permissionSuffix(history))
 		}
 		if len(rows) > 0 {
-			return printHistory(rows, c.Key != "")
+			return printHistory(historyTable(c.TableFlags, rows, c.Key), rows)
 		}
 		if c.Key == "" || req.UID != "" || req.Search != "" {
 			return nil
@@ -228,7 +231,7 @@ func describeCompleteness(history holdfast.History, covered coverage) string {
 }
 
 // say prints a message for people to stderr.
-func say(format string, args ...any) { fmt.Fprintf(os.Stderr, "holdfast: "+format+"\n", args...) }
+func say(format string, args ...any) { output.Say(format, args...) }
 
 // zoneOf returns the name of the local time zone at the queried time. The name depends on whether
 // daylight saving time was in effect.

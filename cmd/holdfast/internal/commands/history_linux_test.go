@@ -1,52 +1,14 @@
 package commands
 
 import (
-	"bufio"
-	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
 	"unicode/utf8"
 
-	"golang.org/x/sys/unix"
-
 	"holdfast"
+	"holdfast/cmd/holdfast/internal/output"
 )
-
-// onTerminal returns the lines that run prints to a terminal.
-func onTerminal(t *testing.T, lines int, run func() error) []string {
-	t.Helper()
-	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ours.Close()
-	number, err := unix.IoctlGetInt(int(ours.Fd()), unix.TIOCGPTN)
-	if err == nil {
-		err = unix.IoctlSetPointerInt(int(ours.Fd()), unix.TIOCSPTLCK, 0)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	terminal, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer terminal.Close()
-	stdout := os.Stdout
-	os.Stdout = terminal
-	err = run()
-	os.Stdout = stdout
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got []string
-	for in := bufio.NewScanner(ours); len(got) < lines && in.Scan(); {
-		got = append(got, strings.TrimSpace(in.Text()))
-	}
-	return got
-}
 
 // The table shows the TTL of expired holds and marks inexact times, but still fits into 100
 // columns.
@@ -60,7 +22,7 @@ func TestHistoryOnATerminal(t *testing.T) {
 	rows := historyRows(history, holdfast.HistoryRequest{})
 	var got []string
 	said := stderrOf(t, func() error {
-		got = onTerminal(t, 3, func() error { return printHistory(rows, true) })
+		got = onTerminal(t, 3, func() error { return printHistory(historyTable(output.TableFlags{}, rows, "deploy"), rows) })
 		return nil
 	})
 	want := []string{
@@ -76,4 +38,17 @@ func TestHistoryOnATerminal(t *testing.T) {
 	if !strings.Contains(said, "~ marks times that may be inexact") {
 		t.Errorf("stderr does not explain the mark: %s", said)
 	}
+}
+
+func TestNarrowHistoryStillShowsWhatWentWrong(t *testing.T) {
+	from := time.Date(2020, 3, 1, 2, 10, 0, 0, time.Local)
+	row := func(end holdfast.End, outcome holdfast.JobOutcome) historyRow {
+		return historyRow{"held", holdfast.PastHold{Key: "report/2020-03-01", UID: podUID, From: from, Until: from.Add(time.Hour), End: end, Outcome: outcome}}
+	}
+	rows := []historyRow{row(holdfast.EndUnlocked, holdfast.JobFailed), row(holdfast.EndExpired, ""), row(holdfast.EndUnlocked, "")}
+	wantScreen(t, func() error { return historyTable(output.TableFlags{}, rows, "").Flush() }, `
+KEY                STATE    UID                    FROM                 UNTIL
+report/2020-03-01  failed   billing-7…6b5-x2k4q/…  2020-03-01 02:10:00  03:10:00
+report/2020-03-01  expired  billing-7…6b5-x2k4q/…  2020-03-01 02:10:00  03:10:00
+report/2020-03-01  held     billing-7…6b5-x2k4q/…  2020-03-01 02:10:00  03:10:00`)
 }

@@ -10,6 +10,7 @@ import (
 
 	"holdfast"
 	"holdfast/cmd/holdfast/internal/output"
+	"holdfast/internal/locks/jobs"
 	"holdfast/internal/platform/stats"
 )
 
@@ -19,6 +20,9 @@ type historyRow struct {
 	state string
 	holdfast.PastHold
 }
+
+// endGaveUp is the end of a request that left the queue without a grant.
+const endGaveUp holdfast.End = "gave up"
 
 // historyRows returns a row for each entry of h. If req has no end time, all rows are sorted newest
 // first. If req has an end time, the holds come before the other entries, and each of the two
@@ -36,7 +40,7 @@ func historyRows(h holdfast.History, req holdfast.HistoryRequest) []historyRow {
 	}
 	for _, p := range h.Abandoned {
 		others = append(others, historyRow{"waited", holdfast.PastHold{
-			Key: p.Key, UID: p.UID, From: p.From, Until: p.Until, End: "gave up", Waited: p.Until.Sub(p.From), Note: p.Note,
+			Key: p.Key, UID: p.UID, From: p.From, Until: p.Until, End: endGaveUp, Waited: p.Until.Sub(p.From), Note: p.Note,
 		}})
 	}
 	for _, p := range h.Deadlocks {
@@ -65,64 +69,89 @@ func cycleText(cycle []holdfast.Link) string {
 	return strings.Join(parts, ", ")
 }
 
-// printHistory prints the rows as a table. On a terminal, it omits the optional columns that are
-// empty. If sameKey is true, it also omits the key column on a terminal.
-func printHistory(rows []historyRow, sameKey bool) error {
-	// The heading is printed only on a terminal. The columns from OUTCOME on are optional.
-	heading := []string{"KEY", "STATE", "UID", "VERSION", "FROM", "UNTIL", "WAITED", "END", "OUTCOME", "EXP", "BY", "REASON", "NOTE"}
-	details := slices.Index(heading, "OUTCOME")
-	human := output.StdoutIsTerminal()
-	format := &output.Table{Human: human}
-	var lines [][]string
+// historyTable returns a table of the rows. If the user has asked for a single key, the table does
+// not repeat that key on a terminal.
+func historyTable(flags output.TableFlags, rows []historyRow, key string) *output.Table {
+	columns := []output.Column{
+		{Heading: "KEY", Kind: output.Name, Optional: key != "", Default: key},
+		{Heading: "STATE"},
+		{Heading: "UID", Kind: output.UID},
+		{Heading: "VERSION", Optional: true, Drop: 1},
+		{Heading: "FROM", Kind: output.Time},
+		{Heading: "UNTIL", Kind: output.Time},
+		{Heading: "WAITED", Optional: true, Drop: 4},
+		{Heading: "END", Optional: true, Drop: 8},
+		{Heading: "OUTCOME", Optional: true, Drop: 5},
+		{Heading: "EXP", Optional: true, Drop: 2},
+		{Heading: "BY", Kind: output.Name, Optional: true, Drop: 3},
+		{Heading: "REASON", Kind: output.Text, Optional: true, Drop: 6},
+		{Heading: "NOTE", Kind: output.Text, Optional: true, Drop: 7},
+	}
+	t := flags.NewTable(columns...)
 	for _, r := range rows {
-		version, waited, exp, times := format.None(), format.None(), "", ""
-		if r.Version > 0 {
-			version = strconv.FormatUint(r.Version, 10)
-		}
-		if r.Waited > 0 {
-			waited = format.Duration(r.Waited)
-		}
-		// The TTL is shown only for holds that expired.
-		if r.End == holdfast.EndExpired && r.Exp > 0 {
-			exp = format.Duration(r.Exp)
-		}
-		from := historyTime(format, r.From, time.Time{})
-		if r.TwoClocks && human {
-			from = "~" + from
-		} else if r.TwoClocks {
-			times = "inexact"
-		}
-		if human && r.state == "held" && stats.RecordsJob(r.Key) {
-			r.state = "done"
-		}
-		// A skipped run held the key only to find its job already done. The state "held" would
-		// suggest that the job ran again.
-		if r.Outcome == holdfast.JobSkipped {
-			r.state = "skipped"
-		}
-		cells := []string{r.Key, r.state, r.UID, version, from, historyTime(format, r.Until, r.From), waited, string(r.End)}
-		if human {
-			cells = append(cells, string(r.Outcome), exp, r.By, r.Reason, r.Note)
-		} else {
-			cells = append(cells, r.By, r.Reason, r.Note, exp, times) // scripts rely on this order
-		}
-		lines = append(lines, cells)
+		t.Row(r.cells(t)...)
 	}
-	for column := len(heading) - 1; human && column >= 0; column-- {
-		isEmpty := !slices.ContainsFunc(lines, func(cells []string) bool { return cells[column] != "" })
-		if column == 0 && sameKey || column >= details && isEmpty {
-			heading = slices.Delete(heading, column, column+1)
-			for i := range lines {
-				lines[i] = slices.Delete(lines[i], column, column+1)
-			}
-		}
+	if !t.Drops("END", "OUTCOME") {
+		return t
 	}
-	t := output.NewTable(heading...)
-	for _, cells := range lines {
-		t.Row(cells...)
+	// The STATE column must show what went wrong instead.
+	t = flags.NewTable(columns...)
+	for _, r := range rows {
+		r.state = cmp.Or(r.problem(), r.state)
+		t.Row(r.cells(t)...)
 	}
+	return t
+}
+
+// problem returns a word for what went wrong with the hold or request in r, or "" if nothing did.
+func (r *historyRow) problem() string {
+	switch {
+	case jobs.IsFailure(r.Outcome):
+		return string(r.Outcome)
+	case r.End == holdfast.EndForced, r.End == endGaveUp, r.End == holdfast.EndExpired && !stats.RecordsJob(r.Key):
+		return string(r.End)
+	}
+	return ""
+}
+
+// cells formats r as a row of t.
+func (r *historyRow) cells(t *output.Table) []string {
+	state, version, waited, exp, times := r.state, t.None(), t.None(), "", ""
+	if r.Version > 0 {
+		version = strconv.FormatUint(r.Version, 10)
+	}
+	if r.Waited > 0 {
+		waited = t.Duration(r.Waited)
+	}
+	// The TTL is shown only for holds that expired.
+	if r.End == holdfast.EndExpired && r.Exp > 0 {
+		exp = t.Duration(r.Exp)
+	}
+	from := historyTime(t, r.From, time.Time{})
+	if r.TwoClocks && t.Human {
+		from = "~" + from
+	} else if r.TwoClocks {
+		times = "inexact"
+	}
+	if t.Human && state == "held" && stats.RecordsJob(r.Key) {
+		state = "done"
+	}
+	// A skipped run held the key only to find its job already done. The state "held" would
+	// suggest that the job ran again.
+	if r.Outcome == holdfast.JobSkipped {
+		state = "skipped"
+	}
+	cells := []string{r.Key, state, r.UID, version, from, historyTime(t, r.Until, r.From), waited, string(r.End)}
+	if t.Human {
+		return append(cells, string(r.Outcome), exp, r.By, r.Reason, r.Note)
+	}
+	return append(cells, r.By, r.Reason, r.Note, exp, times) // scripts rely on this order
+}
+
+// printHistory prints t, which is the table of the given rows, and explains its marks.
+func printHistory(t *output.Table, rows []historyRow) error {
 	err := t.Flush()
-	if human && slices.ContainsFunc(rows, func(r historyRow) bool { return r.TwoClocks }) {
+	if t.Human && slices.ContainsFunc(rows, func(r historyRow) bool { return r.TwoClocks }) {
 		say("~ marks times that may be inexact: a server restarted, the leader changed, or a clock was adjusted")
 	}
 	return err

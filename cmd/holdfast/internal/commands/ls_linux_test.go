@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/cmd/holdfast/internal/output"
 )
 
 // The dead owner is late, the done job has no owner that could be, and the last server does not know.
@@ -15,7 +16,7 @@ func TestListTellsLivingOwnersFromDeadOnes(t *testing.T) {
 	}
 	dead := holder("dead", 4*time.Minute, -time.Minute)
 	got := onTerminal(t, 8, func() error {
-		return printLocks([]holdfast.Lock{
+		return printLocks(output.TableFlags{Wide: true}, []holdfast.Lock{
 			{Key: "a", Holders: holder("alive", 20*time.Second, 160*time.Second)},
 			{Key: "b", Holders: holder("slow", 3*time.Minute, -time.Millisecond)},
 			{Key: "c", Holders: dead, Waiters: []holdfast.Waiter{{UID: "next", Waited: time.Second}}},
@@ -56,5 +57,51 @@ func TestShowGivesTheAgeSinceTheGrantAfterAFailover(t *testing.T) {
 	got := describeRenewal(holdfast.Holder{UID: "a", Age: 43 * time.Second, Held: 21 * time.Second, Heard: time.Second})
 	if want := `"a" has held the lock for 43s, and last renewed it 1s ago`; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func stuckLock(uid string) holdfast.Lock {
+	return holdfast.Lock{
+		Key:     "report/2026-03-01",
+		Holders: []holdfast.Holder{{UID: uid, Version: 1795398381566575, Exp: 5 * time.Minute, Held: time.Hour, Heard: 4 * time.Minute, Due: -time.Minute, Note: "monthly invoices for all regions"}},
+		Waiters: []holdfast.Waiter{{UID: "web-1/7/once-0123456789abcdef0123", Waited: time.Minute}},
+	}
+}
+
+func TestLateOwnersAreObviousAtEveryWidth(t *testing.T) {
+	for uid, want := range map[string]string{podUID: "overdue", "billing-7d9f8c6b5-x2k4q": "1m0s late"} {
+		for _, width := range []int{50, 80, 120} {
+			got := onTerminalOfWidth(t, width, func() error { return printLocks(output.TableFlags{}, []holdfast.Lock{stuckLock(uid)}) })
+			if len(got) != 3 || !strings.Contains(got[1], want) || !strings.Contains(got[1], "x2k4q") || len([]rune(got[1])) > width {
+				t.Errorf("want the machine and %q within %d columns, got:\n%s", want, width, strings.Join(got, "\n"))
+			}
+		}
+	}
+}
+
+func TestShowPrintsWholeValuesToCopy(t *testing.T) {
+	lock := stuckLock(podUID)
+	got := strings.Join(onTerminalOfWidth(t, 80, func() error { return new(Show).printFields(&lock) }), "\n")
+	for _, want := range []string{
+		"state       held, 1 request waiting\n",
+		"uid         " + podUID + "\n",
+		"lock token  report/2026-03-01@1795398381566575\n",
+		"renewed     4m0s ago; 1m0s overdue",
+		"web-1/7/once-0123456789abcdef0123  1m0s",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q in:\n%s", want, got)
+		}
+	}
+}
+
+func TestSuggestedCommandKeepsTheKeyAsText(t *testing.T) {
+	for key, want := range map[string]string{"db/1": "db/1", "a $(b)": "'a $(b)'", "=a": "'=a'", "-y": "-- -y", "a'b": "KEY", "a\u200b": "KEY"} {
+		lock := stuckLock(podUID)
+		lock.Key = key
+		got := stderrOf(t, func() error { suggestRelease(&lock); return nil })
+		if !strings.Contains(got, "holdfast force --reason TEXT "+want) {
+			t.Errorf("got %q, want the argument %s", got, want)
+		}
 	}
 }

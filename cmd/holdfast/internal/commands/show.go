@@ -21,14 +21,17 @@ type Show struct {
 	Limit settings.WaiterLimit `placeholder:"N" help:"Show only the first N waiting requests, up to 1000."`
 	Key   string               `arg:"" complete:"@key" help:"Key to show."`
 
+	output.TableFlags
 	connect.JSONFlags
 }
 
 func (Show) Help() string {
-	return tableHelp + `
+	return `Prints each holder with its whole uid, lock token and note, followed by the
+queue and the key's recent history. If the key belongs to a job, a message says
+whether the job is done or has failed. To release the lock of a stuck owner, use
+"holdfast force".
 
-On a terminal, the key's recent history follows; see "holdfast history". If the
-key belongs to a job, a message says whether the job is done or has failed.
+If stdout is not a terminal, the output has the same columns as "holdfast ls".
 
 Examples:
 
@@ -47,8 +50,11 @@ func (c *Show) Run() error {
 		}
 		isFree := len(lock.Holders)+len(lock.Waiters) == 0
 		switch {
+		case !isFree && output.StdoutIsTerminal():
+			err = c.printFields(&lock)
+			defer suggestRelease(&lock)
 		case !isFree:
-			err = printLocks([]holdfast.Lock{lock})
+			err = printLocks(c.TableFlags, []holdfast.Lock{lock})
 		case output.StdoutIsTerminal():
 			fmt.Println("free")
 		default:
@@ -74,6 +80,9 @@ func explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock)
 		uid := lock.Waiters[0].UID
 		say("the key has no holder; %q is first in the queue, but is still waiting for other keys; see holdfast ls --uid %q", uid, uid)
 	}
+	if output.StdoutIsTerminal() {
+		return explained // printFields has shown the renewals
+	}
 	for _, h := range lock.Holders {
 		if lateBy(h) > 0 {
 			say("%s", describeOverdue(h))
@@ -93,17 +102,24 @@ func describeRenewal(h holdfast.Holder) string {
 // client libraries generate. Only these owners are known to renew three times per TTL.
 var generatedUID = regexp.MustCompile(`/\d+/[\w-]{16,}$`)
 
+// isOverdue reports whether the holder h is known to renew automatically, but has missed a renewal.
+func isOverdue(h holdfast.Holder) bool { return lateBy(h) > 0 && generatedUID.MatchString(h.UID) }
+
+// overdueReason returns what has probably happened to the overdue holder h.
+func overdueReason(h holdfast.Holder) string {
+	if h.Heard == h.Held {
+		return "has crashed, or does not renew its locks"
+	}
+	return "has probably crashed or is disconnected"
+}
+
 // describeOverdue returns the likely reason why the holder h has missed a renewal. If the
 // holder's renewal schedule is unknown, it only states the time of the last renewal.
 func describeOverdue(h holdfast.Holder) string {
 	if !generatedUID.MatchString(h.UID) {
 		return fmt.Sprintf("%q last acquired or renewed the lock %s ago", h.UID, output.Rounded(h.Heard))
 	}
-	why := "has probably crashed or is disconnected"
-	if h.Heard == h.Held {
-		why = "has crashed, or does not renew its locks"
-	}
-	return fmt.Sprintf("%q last acquired or renewed the lock %s ago, and is %s overdue: it %s", h.UID, output.Rounded(h.Heard), output.Rounded(lateBy(h)), why)
+	return fmt.Sprintf("%q last acquired or renewed the lock %s ago, and is %s overdue: it %s", h.UID, output.Rounded(h.Heard), output.Rounded(lateBy(h)), overdueReason(h))
 }
 
 // lastEntries is the number of past holds and requests that the command prints.
@@ -132,7 +148,10 @@ func (c *Show) printLatest(ctx context.Context, locks *client.Client, isFree boo
 	rows = slices.DeleteFunc(rows, func(r historyRow) bool { return r.End == "" })
 	if len(rows) > 0 && output.StdoutIsTerminal() {
 		fmt.Printf("\nrecent history%s:\n", coverageSuffix(history, period{coverage: covered}))
-		err = printHistory(rows[:min(len(rows), lastEntries)], true)
+		rows = rows[:min(len(rows), lastEntries)]
+		t := historyTable(c.TableFlags, rows, c.Key)
+		t.Hint = ""
+		err = printHistory(t, rows)
 	}
 	return latest, err
 }

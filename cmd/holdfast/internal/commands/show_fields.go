@@ -1,0 +1,104 @@
+package commands
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+
+	"holdfast"
+	"holdfast/cmd/holdfast/internal/output"
+	"holdfast/cmd/holdfast/internal/settings"
+	"holdfast/internal/platform/stats"
+)
+
+// printFields describes a lock on a terminal: each holder in labelled lines, and then the queue.
+func (c *Show) printFields(lock *holdfast.Lock) error {
+	f := &output.Fields{Indent: len("lock token  "), Width: output.Width(os.Stdout)}
+	f.AddWhole("key", lock.Key)
+	f.Add("state", describeState(lock))
+	for _, h := range lock.Holders {
+		f.Break()
+		addHolder(f, lock.Key, h)
+	}
+	if _, err := fmt.Print(f); err != nil || len(lock.Waiters) == 0 {
+		return err
+	}
+	fmt.Println("\nqueue:")
+	t := c.NewTable(uidColumn, modeColumn, limitColumn, output.Column{Heading: "WAITED"}, noteColumn)
+	t.Hint = ""
+	for _, w := range lock.Waiters {
+		t.Row(w.UID, w.Mode.String(), t.Limit(w.Limit), formatWait(t, w), w.Note)
+	}
+	if lock.QueueLength > 0 {
+		t.Row(omittedWaiters(lock))
+	}
+	return t.Flush()
+}
+
+// describeState summarizes a lock, as in "held, 2 requests waiting".
+func describeState(lock *holdfast.Lock) string {
+	state := "held"
+	switch {
+	case len(lock.Holders) == 0:
+		state = "not held"
+	case stats.RecordsJob(lock.Key):
+		state = "done"
+	case lock.Holders[0].Mode == holdfast.Shared:
+		state = "shared by " + count(len(lock.Holders), "owner")
+		if limit := lock.Holders[0].Limit; limit > 0 {
+			state += fmt.Sprintf(" (limit %d)", limit)
+		}
+	}
+	if waiting := max(len(lock.Waiters), lock.QueueLength); waiting > 0 {
+		state += ", " + count(waiting, "request") + " waiting"
+	}
+	return state
+}
+
+func addHolder(f *output.Fields, key string, h holdfast.Holder) {
+	f.AddWhole("uid", h.UID)
+	f.AddWhole("lock token", settings.Token{Key: key, Version: h.Version}.String())
+	f.Add("held since", output.Since(h.SinceGrant()))
+	if (h.Heard != 0 || h.Due != 0) && !stats.RecordsJob(key) {
+		renewed := output.Rounded(h.Heard) + " ago"
+		switch {
+		case isOverdue(h):
+			renewed += fmt.Sprintf("; %s overdue: the owner %s", output.Rounded(lateBy(h)), overdueReason(h))
+		case lateBy(h) > 0:
+			renewed += fmt.Sprintf("; %s late, if the owner renews automatically", output.Rounded(lateBy(h)))
+		}
+		f.Add("renewed", renewed)
+	}
+	f.Add("expires", "in "+output.Rounded(h.Exp))
+	if h.Note != "" {
+		f.Add("note", output.Printable(h.Note))
+	}
+}
+
+// suggestRelease prints the command that releases the lock, if its only holder is overdue or keeps
+// others waiting. It suggests nothing for several holders, because the command would release all.
+func suggestRelease(lock *holdfast.Lock) {
+	if len(lock.Holders) != 1 || stats.RecordsJob(lock.Key) || len(lock.Waiters) == 0 && !isOverdue(lock.Holders[0]) {
+		return
+	}
+	fmt.Fprintf(os.Stderr, "\nIf the owner is stuck, stop its process, and then release the lock:\n  holdfast force --reason TEXT %s\n", keyArgument(lock.Key))
+}
+
+var plainShellWord = regexp.MustCompile(`^[\w./:@-]+$`)
+
+// keyArgument returns key as the last argument of a shell command. It returns a placeholder if the
+// key cannot be displayed, or cannot be quoted in the same way for all shells.
+func keyArgument(key string) string {
+	if output.Printable(key) != key || strings.ContainsAny(key, `'\`) {
+		return "KEY"
+	}
+	word := key
+	if !plainShellWord.MatchString(key) {
+		word = "'" + key + "'"
+	}
+	if strings.HasPrefix(key, "-") {
+		return "-- " + word
+	}
+	return word
+}
