@@ -95,8 +95,8 @@ func (l *layout) fit(limit int) {
 	}
 	l.dropColumns()
 	l.narrow(machineWidth, UID) // before names, because the user needs a key for the next command
-	l.narrow(minWidth, Name, UID, Text)
-	l.widen(Name)
+	l.narrow(minWidth, Name, List, UID, Text)
+	l.widen(Name, List)
 	l.widen(Text)
 	l.widen(UID)
 	l.cutCells()
@@ -125,7 +125,7 @@ func (l *layout) abbreviate() {
 		switch c.Kind {
 		case Text:
 			c.width = min(c.width, max(briefText, len(c.Heading)))
-		case Name:
+		case Name, List:
 			c.width = min(c.width, briefName)
 		case UID:
 			c.width = min(c.widthFor(lists.Map(c.cells, withoutRandomPart)), briefUID)
@@ -175,9 +175,9 @@ func (l *layout) narrow(floor int, kinds ...Kind) {
 	}
 }
 
-// widen gives the spare width to the columns of the given kind, from left to right.
-func (l *layout) widen(kind Kind) {
-	for _, c := range l.shown(kind) {
+// widen gives the spare width to the columns of the given kinds, from left to right.
+func (l *layout) widen(kinds ...Kind) {
+	for _, c := range l.shown(kinds...) {
 		c.width = min(c.widthFor(c.cells), c.width+max(0, l.spare()))
 	}
 }

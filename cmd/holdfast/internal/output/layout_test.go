@@ -59,10 +59,17 @@ func TestWideTableKeepsEveryCell(t *testing.T) {
 	}
 }
 
-func TestChosenUIDsHaveNoRandomPart(t *testing.T) {
-	for _, uid := range []string{"team/billing-7d9f8c6b5-x2k4q", "0123456789abcdef0123"} {
-		if got := withoutRandomPart(uid); got != uid {
-			t.Errorf("got %s, want %s", got, uid)
+func TestShortenedUIDsStillNameTheMachine(t *testing.T) {
+	for uid, want := range map[string]string{
+		"web-1/7/once-0123456789abcdef0123":                          "web-1/7/…",
+		"web-1/MMENJTNMRF5WBYLTDO4R6LEJSR":                           "web-1/…",
+		"redis-client/10.0.3.7:51234/mmenjtnmrf5wb1":                 "…10.0.3.7:51234/…",
+		"ip-10-0-3-17.eu-west-1.compute.internal/7/0123456789abcdef": "ip-10-0-3-17…/…",
+		"team/billing-7d9f8c6b5-x2k4q":                               "team/bill…c6b5-x2k4q",
+		"0123456789abcdef0123":                                       "0123456789abcdef0123",
+	} {
+		if got := UID.shorten(uid, 20); got != want {
+			t.Errorf("%s: got %s, want %s", uid, got, want)
 		}
 	}
 }

@@ -1,11 +1,14 @@
 package output
 
 import (
+	"path"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/rivo/uniseg"
+
+	"holdfast/internal/locks/storeapi"
 )
 
 // Kind determines how the cells of a column are shortened if the terminal is too narrow.
@@ -18,6 +21,7 @@ const (
 	UID               // loses its random part first, and is then treated like a name
 	Time              // contains a time.DateTime, and loses its date or year if that is obvious
 	Name              // loses its middle, because keys and pod names often differ only at the end
+	List              // is as important as a name, but loses its end, so that no two items are spliced
 )
 
 const ellipsis = "…"
@@ -30,30 +34,35 @@ func (k Kind) shorten(cell string, width int) string {
 		return shortenUID(cell, width)
 	case uniseg.StringWidth(cell) <= width:
 		return cell
-	case k == Text:
+	case k == Text, k == List:
 		return head(cell, width-1) + ellipsis
 	}
 	start := head(cell, (width-1)/2)
 	return start + ellipsis + tail(cell, width-1-uniseg.StringWidth(start))
 }
 
-// randomPart matches the base32 or hexadecimal digits that end a generated uid.
-var randomPart = regexp.MustCompile(`\b([A-Z2-7]{16,}|[0-9a-f]{16,})$`)
+// randomPart matches the base32 or hexadecimal digits that end a generated uid, with the marker of
+// a job's run.
+var randomPart = regexp.MustCompile(`^(once-)?([A-Z2-7]{16,}|[0-9a-f]{16,})$`)
 
 // withoutRandomPart replaces the random end of a generated uid with an ellipsis. It returns other
 // uids unchanged.
 func withoutRandomPart(uid string) string {
-	if !strings.Contains(uid, "/") {
-		return uid
+	start, end := path.Split(uid)
+	if start != "" && randomPart.MatchString(end) || strings.Contains(start, storeapi.RedisOwnerMark) {
+		return start + ellipsis
 	}
-	return randomPart.ReplaceAllString(uid, ellipsis)
+	return uid
 }
 
 // afterHost matches what follows the host name in HOST/PID/RANDOM or HOST/RANDOM.
 var afterHost = regexp.MustCompile(`(/\d+)?/[^/]*$`)
 
-// shortenUID removes the random part of a generated uid, then its process ID, and then the middle
-// of its host name.
+// domain matches what follows the first label of a host name. It does not match an IP address.
+var domain = regexp.MustCompile(`(\.[\w-]+)*\.[a-z]+$`)
+
+// shortenUID removes the random part of a generated uid, then its process ID, then its domain, and
+// finally the middle of its host name.
 func shortenUID(uid string, width int) string {
 	brief := withoutRandomPart(uid)
 	switch {
@@ -62,7 +71,11 @@ func shortenUID(uid string, width int) string {
 	case uniseg.StringWidth(brief) <= width:
 		return brief
 	}
-	return Name.shorten(afterHost.ReplaceAllString(uid, ""), width-2) + "/" + ellipsis
+	machine := strings.Replace(afterHost.ReplaceAllString(uid, ""), storeapi.RedisOwnerMark, ellipsis, 1)
+	if uniseg.StringWidth(machine) > width-2 {
+		machine = domain.ReplaceAllString(machine, ellipsis)
+	}
+	return Name.shorten(machine, width-2) + "/" + ellipsis
 }
 
 // head returns the longest prefix of text that fits width without splitting a character.
