@@ -3,7 +3,6 @@ package commands
 import (
 	"context"
 	"fmt"
-	"os"
 	"strconv"
 
 	"holdfast"
@@ -29,12 +28,15 @@ Examples:
     holdfast cluster remove n3`
 }
 
-type clusterShowCommand struct{ connect.JSONFlags }
+type clusterShowCommand struct {
+	output.TableFlags
+	connect.JSONFlags
+}
 
 func (clusterShowCommand) Help() string {
 	return `Prints one line per node, ordered by ID: its ID, role, replication lag in log entries,
 peer address and client URL. The role is "leader", "follower", "joining" or "away". A
-node that is "away" is unreachable.
+node that is "away" is unreachable. A node with a failed disk is reported on stderr.
 
 The server that responds reports its own view of the cluster, so the command
 works even if there is no leader. Without a leader, the command also prints to
@@ -55,16 +57,39 @@ func (c *clusterShowCommand) Run() error {
 		if c.JSON {
 			return output.PrintJSON(wire.AppendCluster(nil, cluster))
 		}
-		t := output.NewTable("NODE", "ROLE", "LAG", "PEER", "API")
-		for _, node := range cluster.Nodes {
-			t.Row(node.ID, string(node.Role), formatLag(t, &node), node.Peer, node.API)
-		}
-		err = t.Flush()
-		if cluster.Problem != "" {
-			fmt.Fprintln(os.Stderr, "holdfast:", cluster.Problem)
-		}
-		return err
+		return c.print(cluster)
 	})
+}
+
+func (c *clusterShowCommand) print(cluster holdfast.Cluster) error {
+	t := c.NewTable(
+		output.Column{Heading: "NODE", Kind: output.Name},
+		output.Column{Heading: "ROLE"},
+		output.Column{Heading: "LAG"},
+		output.Column{Heading: "PEER", Drop: 1},
+		output.Column{Heading: "API", Kind: output.Name},
+	)
+	for _, node := range cluster.Nodes {
+		t.Row(node.ID, string(node.Role), formatLag(t, &node), node.Peer, node.API)
+	}
+	err := t.Flush()
+	if cluster.Problem != "" {
+		say("%s", output.Printable(cluster.Problem))
+	}
+	for _, problem := range nodeProblems(cluster.Nodes) {
+		say("%s", problem)
+	}
+	return err
+}
+
+// nodeProblems returns a message for each node that is reachable but cannot store changes.
+func nodeProblems(nodes []holdfast.Node) (problems []string) {
+	for _, node := range nodes {
+		if node.Problem != "" {
+			problems = append(problems, fmt.Sprintf("node %s: %s", output.Printable(node.ID), output.Printable(node.Problem)))
+		}
+	}
+	return problems
 }
 
 // formatLag formats the replication lag of node, which is unknown while the node is unreachable.

@@ -2,30 +2,28 @@ package commands
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"regexp"
-	"strings"
-	"time"
 
 	"holdfast"
 	"holdfast/client"
 	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/cmd/holdfast/internal/output"
-	"holdfast/internal/platform/lists"
 )
 
 // Status implements "holdfast status".
-type Status struct{ connect.JSONFlags }
+type Status struct {
+	output.TableFlags
+	connect.JSONFlags
+}
 
 func (Status) Help() string {
 	return `Prints the server's version and readiness, the numbers of locks and waiting requests,
-the request that has waited longest, and the cluster's nodes. The output omits any
-details that your access token has no permission to read.
+the request that has waited longest, and the cluster's nodes, including any whose disk has
+failed. The output omits details that your access token has no permission to read.
 
 Each server is tried once, and the exit status is 69 if none is ready. If several servers
 are given, the output also shows which of them are ready, and warns if they do not share
@@ -92,7 +90,7 @@ func (c *Status) Run() error {
 		if c.JSON {
 			err = json.NewEncoder(os.Stdout).Encode(s)
 		} else {
-			_, err = fmt.Print(s.text())
+			err = s.print(c.TableFlags)
 		}
 		if err == nil && notReady != nil {
 			err = exit.With(exit.Unavailable, "")
@@ -156,33 +154,4 @@ func findOldest(ctx context.Context, locks *client.Client) (oldest *oldestWaiter
 		}
 	}
 	return oldest, err
-}
-
-// text formats the status for display, one field per line.
-func (s *status) text() string {
-	version, ready, holds, oldest, nodes := cmp.Or(s.Version, s.noVersion), "yes", s.noCount, cmp.Or(s.noOldest, "none"), s.noCluster
-	if !s.Ready {
-		ready, holds, oldest = "no: "+s.Problem, unknown, unknown
-	}
-	if s.Holds != nil {
-		holds = fmt.Sprintf("%d, and %d waiting requests", *s.Holds, *s.Waiters)
-	}
-	if o := s.Oldest; o != nil {
-		oldest = fmt.Sprintf("%s, waiting for %s", output.Printable(o.UID), output.Printable(o.Key))
-		if o.Waited > 0 { // Waited is zero if the server does not know the waiting time
-			oldest += " since " + output.Since(time.Duration(o.Waited)*time.Millisecond)
-		}
-	}
-	if s.single {
-		nodes = "the server is not part of a cluster"
-	} else if s.Cluster != nil {
-		nodes = nodesText(s.Cluster.Nodes)
-	}
-	return fmt.Sprintf("version        %s\nready          %s\nholds          %s\noldest waiter  %s\nnodes          %s\n%s", version, ready, holds, oldest, nodes, serversText(s.Servers))
-}
-
-func nodesText(nodes []holdfast.Node) string {
-	return strings.Join(lists.Map(nodes, func(node holdfast.Node) string {
-		return fmt.Sprintf("%s (%s)", output.Printable(node.ID), node.Role)
-	}), ", ")
 }

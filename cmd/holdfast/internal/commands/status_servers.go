@@ -3,16 +3,13 @@ package commands
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http/httptrace"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/cmd/holdfast/internal/output"
-	"holdfast/internal/platform/lists"
 )
 
 type serverStatus struct {
@@ -105,16 +102,4 @@ func warnIfSeparate(servers []serverStatus) {
 	if one, other := findSeparate(servers); other != "" {
 		say("%s and %s do not share their locks; use servers of one cluster, or servers with the same Redis backend and prefix", output.Printable(one), output.Printable(other))
 	}
-}
-
-func serversText(servers []serverStatus) string {
-	if len(servers) == 0 {
-		return ""
-	}
-	return "servers        " + strings.Join(lists.Map(servers, func(s serverStatus) string {
-		if s.Ready {
-			return output.Printable(s.Server) + " (ready)"
-		}
-		return fmt.Sprintf("%s (not ready: %s)", output.Printable(s.Server), output.Printable(s.Problem))
-	}), ", ") + "\n"
 }
