@@ -45,17 +45,29 @@ type waitReporter struct {
 	asks   []holdfast.Ask
 	uid    string
 	began  time.Time
+	queues bool // the request waits in the queues of its keys, and not only for a server
 }
 
 // reportWait prints progress messages while a request for asks is waiting, unless --quiet is set.
 // The returned function stops the messages; see the package-level function [reportWait].
 func (c *Command) reportWait(ctx context.Context, asks []holdfast.Ask) (stop func(locked bool)) {
+	return c.startReporter(ctx, &waitReporter{asks: asks})
+}
+
+// reportLockWait is like [Command.reportWait] for the request that acquires the lock. It reports the
+// wait even if it cannot find out who holds the keys.
+func (c *Command) reportLockWait(ctx context.Context, asks []holdfast.Ask) (stop func(locked bool)) {
+	return c.startReporter(ctx, &waitReporter{asks: asks, queues: true})
+}
+
+func (c *Command) startReporter(ctx context.Context, w *waitReporter) (stop func(locked bool)) {
 	if c.Quiet {
 		return func(bool) {}
 	}
 	servers := c.Flags
 	servers.Patience = 0
-	return (&waitReporter{servers.Client, asks, c.owner, time.Now()}).report(ctx)
+	w.client, w.uid, w.began = servers.Client, c.owner, time.Now()
+	return w.report(ctx)
 }
 
 // report starts printing progress messages. If an enclosing run holds one of the keys, the first
@@ -114,7 +126,7 @@ func reportWait(ctx context.Context, delay time.Duration, lookup func(context.Co
 
 // findBlocker looks for the first requested key that another owner holds. It returns that owner and
 // a progress message. If no server is available, it returns a placeholder owner and a message about
-// the outage.
+// the outage. If no holder is visible, it falls back to [waitReporter.describeQueue].
 func (w *waitReporter) findBlocker(ctx context.Context) (holdfast.Blocker, string) {
 	locks, err := w.client()
 	if err != nil {
@@ -123,12 +135,17 @@ func (w *waitReporter) findBlocker(ctx context.Context) (holdfast.Blocker, strin
 		return holdfast.Blocker{}, ""
 	}
 	defer locks.Close()
+	var fallback holdfast.Blocker
+	var fallbackText string
 	for _, ask := range w.asks {
-		lock, err := locks.GetLimited(ctx, ask.Key, maxAhead)
+		lock, err := lookUp(ctx, locks, ask.Key)
 		if isOutage(err) && ctx.Err() == nil && time.Since(w.began) >= outageAfter {
 			return holdfast.Blocker{UID: "no server"}, "waiting for a server: " + connect.Message(err)
 		}
-		if err != nil || len(lock.Holders) == 0 || slices.ContainsFunc(lock.Holders, func(h holdfast.Holder) bool { return h.UID == w.uid }) {
+		if w.queues && fallbackText == "" && ctx.Err() == nil && !isOutage(err) {
+			fallback, fallbackText = w.describeQueue(ask.Key, lock, err)
+		}
+		if err != nil || len(lock.Holders) == 0 || w.holds(lock) {
 			continue
 		}
 		holder := lock.Holders[0]
@@ -140,7 +157,43 @@ func (w *waitReporter) findBlocker(ctx context.Context) (holdfast.Blocker, strin
 			return blocker, fmt.Sprintf("waiting for the holdfast run that started this process: it holds key %q until its command ends", ask.Key)
 		}
 	}
-	return holdfast.Blocker{}, ""
+	return fallback, fallbackText
+}
+
+// lookUp returns the holders and waiters of key. A server rejects a caller without the "list"
+// permission even during an outage, so lookUp then uses a check to detect the outage.
+func lookUp(ctx context.Context, locks *client.Client, key string) (holdfast.Lock, error) {
+	lock, err := locks.GetLimited(ctx, key, maxAhead)
+	if holdfast.ErrorCode(err) == holdfast.CodeForbidden {
+		if _, outage := locks.Check(ctx, []string{key}); isOutage(outage) {
+			return lock, outage
+		}
+	}
+	return lock, err
+}
+
+// describeQueue returns a blocker and a message that name no holder, given the result of looking up
+// key. The message is empty if the key's queue does not delay the request.
+func (w *waitReporter) describeQueue(key string, lock holdfast.Lock, err error) (holdfast.Blocker, string) {
+	switch {
+	case holdfast.ErrorCode(err) == holdfast.CodeForbidden:
+		return holdfast.Blocker{UID: "hidden"}, fmt.Sprintf(`waiting for the lock; to see who holds key %q, the access token needs the "list" permission`, key)
+	case err != nil:
+		return holdfast.Blocker{UID: "unknown"}, "waiting for the lock; cannot look up its owner: " + connect.Message(err)
+	case w.holds(lock) && len(lock.Holders) > 1 && slices.ContainsFunc(lock.Waiters, w.isOwn):
+		return holdfast.Blocker{Key: key, UID: w.uid}, fmt.Sprintf("waiting: key %q is shared with other owners", key)
+	case len(lock.Waiters) == 0 || w.isOwn(lock.Waiters[0]) || w.holds(lock):
+		return holdfast.Blocker{}, ""
+	}
+	first := holdfast.Blocker{Key: key, UID: lock.Waiters[0].UID, Note: lock.Waiters[0].Note, Waiting: true}
+	return first, "waiting: " + connect.DescribeBlocker(first, -1)
+}
+
+func (w *waitReporter) isOwn(waiter holdfast.Waiter) bool { return waiter.UID == w.uid }
+
+// holds reports whether the request's owner is among the holders of lock.
+func (w *waitReporter) holds(lock holdfast.Lock) bool {
+	return slices.ContainsFunc(lock.Holders, func(h holdfast.Holder) bool { return h.UID == w.uid })
 }
 
 // canShare reports whether ask could be granted alongside holders.
@@ -152,7 +205,7 @@ func canShare(ask holdfast.Ask, holders []holdfast.Holder) bool {
 // queuePosition returns a message suffix that says how many requests are ahead of this one, or ""
 // if none are.
 func (w *waitReporter) queuePosition(lock holdfast.Lock) string {
-	switch n := slices.IndexFunc(lock.Waiters, func(other holdfast.Waiter) bool { return other.UID == w.uid }); {
+	switch n := slices.IndexFunc(lock.Waiters, w.isOwn); {
 	case n == 1:
 		return "; 1 request is ahead"
 	case n > 1:
