@@ -24,20 +24,20 @@ type limitSettings struct {
 	MaxWaitersPerUID settings.Count `group:"limits" name:"max-waiters-per-uid" placeholder:"N" variable:"MAX_WAITERS_PER_UID" help:"Maximum number of waiting requests per uid."`
 	MaxWaitersPerKey settings.Count `group:"limits" placeholder:"N" variable:"MAX_WAITERS_PER_KEY" help:"Maximum number of waiting requests per key."`
 
-	MaxBody                  settings.Count `group:"limits" placeholder:"BYTES" variable:"MAX_BODY" help:"Maximum size of a request body or WebSocket message in bytes, up to 1048576. (default 1048576)"`
-	MaxKeys                  settings.Count `group:"limits" placeholder:"N" variable:"MAX_KEYS" help:"Maximum number of keys in one lock or check request, up to 256. (default 256)"`
-	MaxKeyLength             settings.Count `group:"limits" placeholder:"BYTES" variable:"MAX_KEY_LENGTH" help:"Maximum length of a key in a lock or check request in bytes, up to 512. (default 512)"`
-	MaxHistory               settings.Size  `group:"limits" default:"16777216" placeholder:"BYTES" variable:"MAX_HISTORY" help:"Memory for the lock history in bytes: at least 65536, or 0 to disable the history. (default ${default})"`
-	MaxHeader                settings.Count `group:"limits" placeholder:"BYTES" variable:"MAX_HEADER" help:"Maximum size of the request headers in bytes, at least 8192. (default 65536)"`
-	HeaderTimeout            time.Duration  `group:"limits" default:"10s" placeholder:"DURATION" variable:"HEADER_TIMEOUT" help:"Time allowed for the TLS handshake and the request headers, from 100ms to 1h. (default ${default})"`
-	RequestTimeout           time.Duration  `group:"limits" default:"10s" placeholder:"DURATION" variable:"REQUEST_TIMEOUT" help:"Time allowed for a client to send a complete request, from 100ms to 1h. (default ${default})"`
-	MaxConnections           settings.Count `group:"limits" placeholder:"N" variable:"MAX_CONNECTIONS" help:"Maximum number of client connections. (default: the open file limit, minus up to 256 reserved for the store)"`
-	MaxConnectionsPerAddress settings.Count `group:"limits" placeholder:"N" variable:"MAX_CONNECTIONS_PER_ADDRESS" help:"Maximum number of connections per IPv4 address or IPv6 /64 network."`
-	MaxStreamsPerAddress     settings.Count `group:"limits" placeholder:"N" variable:"MAX_STREAMS_PER_ADDRESS" help:"Maximum number of /stream and /events connections per IPv4 address or IPv6 /64 network."`
-	MaxStreamRate            settings.Count `group:"limits" placeholder:"N" variable:"MAX_STREAM_RATE" help:"Maximum number of requests per second on one /stream connection."`
-	MaxUnderWay              settings.Count `group:"limits" placeholder:"N" variable:"MAX_UNDER_WAY" help:"Maximum number of in-flight requests, including waiting ones. At 75% of this number, the server rejects lock requests that ask to wait. Renewals and unlocks are rejected last."`
-	MaxWait                  time.Duration  `group:"limits" placeholder:"DURATION" variable:"MAX_WAIT" help:"Maximum time that one plain HTTP lock request waits, from 1s to 24h. Set it below your proxy's timeout. A request that reaches this limit gets status 409, but briefly keeps its queue position so that the client can retry."`
-	BusyPoll                 time.Duration  `group:"limits" default:"300us" placeholder:"DURATION" variable:"BUSY_POLL" help:"While only one connection is active, how long to poll it for the next message before sleeping. Polling trades CPU time for lower latency; 0 disables it. (default ${default})"`
+	MaxBody                  settings.PositiveSize `group:"limits" placeholder:"BYTES" variable:"MAX_BODY" help:"Maximum size of a request body or WebSocket message, in bytes or with a unit, up to 1MiB. (default 1048576)"`
+	MaxKeys                  settings.Count        `group:"limits" placeholder:"N" variable:"MAX_KEYS" help:"Maximum number of keys in one lock or check request, up to 256. (default 256)"`
+	MaxKeyLength             settings.PositiveSize `group:"limits" placeholder:"BYTES" variable:"MAX_KEY_LENGTH" help:"Maximum length of a key in a lock or check request in bytes, up to 512. (default 512)"`
+	MaxHistory               settings.Size         `group:"limits" default:"16777216" placeholder:"BYTES" variable:"MAX_HISTORY" help:"Memory for the lock history, in bytes or with a unit such as MiB: at least 64KiB, or 0 to disable the history. (default ${default})"`
+	MaxHeader                settings.PositiveSize `group:"limits" placeholder:"BYTES" variable:"MAX_HEADER" help:"Maximum size of the request headers, in bytes or with a unit, at least 8KiB. (default 65536)"`
+	HeaderTimeout            time.Duration         `group:"limits" default:"10s" placeholder:"DURATION" variable:"HEADER_TIMEOUT" help:"Time allowed for the TLS handshake and the request headers, from 100ms to 1h. (default ${default})"`
+	RequestTimeout           time.Duration         `group:"limits" default:"10s" placeholder:"DURATION" variable:"REQUEST_TIMEOUT" help:"Time allowed for a client to send a complete request, from 100ms to 1h. (default ${default})"`
+	MaxConnections           settings.Count        `group:"limits" placeholder:"N" variable:"MAX_CONNECTIONS" help:"Maximum number of client connections. (default: the open file limit, minus up to 256 reserved for the store)"`
+	MaxConnectionsPerAddress settings.Count        `group:"limits" placeholder:"N" variable:"MAX_CONNECTIONS_PER_ADDRESS" help:"Maximum number of connections per IPv4 address or IPv6 /64 network."`
+	MaxStreamsPerAddress     settings.Count        `group:"limits" placeholder:"N" variable:"MAX_STREAMS_PER_ADDRESS" help:"Maximum number of /stream and /events connections per IPv4 address or IPv6 /64 network."`
+	MaxStreamRate            settings.Count        `group:"limits" placeholder:"N" variable:"MAX_STREAM_RATE" help:"Maximum number of requests per second on one /stream connection."`
+	MaxUnderWay              settings.Count        `group:"limits" placeholder:"N" variable:"MAX_UNDER_WAY" help:"Maximum number of in-flight requests, including waiting ones. At 75% of this number, the server rejects lock requests that ask to wait. Renewals and unlocks are rejected last."`
+	MaxWait                  time.Duration         `group:"limits" placeholder:"DURATION" variable:"MAX_WAIT" help:"Maximum time that one plain HTTP lock request waits, from 1s to 24h. Set it below your proxy's timeout. A request that reaches this limit gets status 409, but briefly keeps its queue position so that the client can retry."`
+	BusyPoll                 time.Duration         `group:"limits" default:"300us" placeholder:"DURATION" variable:"BUSY_POLL" help:"While only one connection is active, how long to poll it for the next message before sleeping. Polling trades CPU time for lower latency; 0 disables it. (default ${default})"`
 }
 
 func (l *limitSettings) storeLimits() locktable.Limits {

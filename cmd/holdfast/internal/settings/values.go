@@ -140,11 +140,6 @@ type Count int
 
 func (c *Count) UnmarshalText(text []byte) error { return parseInt(c, text, 1, math.MaxInt32) }
 
-// Size is a size in bytes. Zero disables the feature that the flag controls.
-type Size int
-
-func (s *Size) UnmarshalText(text []byte) error { return parseInt(s, text, 0, math.MaxInt32) }
-
 // ExitCode is a user-supplied exit status, from 0 to 255.
 type ExitCode uint8
 
@@ -159,7 +154,7 @@ func (t *Token) UnmarshalText(text []byte) error {
 	at := bytes.LastIndexByte(text, '@')
 	version, err := strconv.ParseUint(string(text[at+1:]), 10, 64)
 	if at < 1 || err != nil {
-		return fmt.Errorf("must be KEY@VERSION, not %q", text)
+		return fmt.Errorf("must be KEY@VERSION, not %q; holdfast show KEY prints the lock token", text)
 	}
 	*t = Token{string(text[:at]), version}
 	return nil
