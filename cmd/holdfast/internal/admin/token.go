@@ -125,7 +125,7 @@ func (g *grant) UnmarshalText(text []byte) error {
 
 type tokenNewCommand struct {
 	authFile
-	Grant       []grant           `sep:"none" placeholder:"PREFIX=VERB,…" help:"Grant permissions on keys that start with PREFIX: \"lock\", \"check\", \"list\", \"watch\" or \"force\". An empty PREFIX matches all keys. The \"admin\" and \"metrics\" permissions require an empty PREFIX. Repeatable. Only the longest matching prefix applies to a key, so a prefix with no permissions denies access."`
+	Grant       []grant           `sep:"none" placeholder:"PREFIX=VERB,…" help:"Grant permissions on keys that start with PREFIX: \"lock\", \"check\", \"list\", \"watch\" or \"force\". An empty PREFIX matches all keys, and \"*\" is not a wildcard. The \"admin\" and \"metrics\" permissions require an empty PREFIX. Repeatable. Only the longest matching prefix applies to a key, so a prefix with no permissions denies access."`
 	UID         settings.NonEmpty `name:"uid" placeholder:"PREFIX" help:"Allow the client to use only uids that start with PREFIX. (default: any uid)"`
 	Certificate settings.NonEmpty `placeholder:"NAME" help:"Identify the client by a certificate with this common name instead of by an access token."`
 	Name        string            `arg:"" help:"Name of the entry, used in logs and by \"holdfast token revoke\"."`
@@ -148,6 +148,7 @@ func (c *tokenNewCommand) Run() error {
 	for _, g := range c.Grant {
 		e.Grants = append(e.Grants, auth.Grant(g))
 	}
+	warnWildcards(e)
 	token := ""
 	if c.Certificate == "" {
 		token, e.SHA256 = auth.NewToken()
@@ -192,7 +193,7 @@ func (c *tokenLsCommand) Run() error {
 		output.Column{Heading: "NAME", Kind: output.Name},
 		output.Column{Heading: "IDENTIFIED BY", Kind: output.Text, Optional: true, Default: "token", Drop: 1},
 		output.Column{Heading: "UIDS", Kind: output.Name, Optional: true, Default: "(any)"},
-		output.Column{Heading: "PERMISSIONS", Kind: output.Name},
+		output.Column{Heading: "PERMISSIONS", Kind: output.List},
 	)
 	anyUID := "*" // scripts rely on it, but people would take it for a wildcard
 	if t.Human {
@@ -206,7 +207,20 @@ func (c *tokenLsCommand) Run() error {
 		rights := lists.Map(e.Grants, func(g auth.Grant) string { return g.Prefix + "=" + g.Verbs.String() })
 		t.Row(e.Name, by, cmp.Or(e.UID, anyUID), strings.Join(rights, " "))
 	}
-	return t.Flush()
+	err = t.Flush()
+	warnWildcards(file.Entries...)
+	return err
+}
+
+// warnWildcards prints a warning for each prefix in which "*" seems to be meant as a wildcard.
+func warnWildcards(entries ...auth.Entry) {
+	for _, e := range entries {
+		for _, prefix := range settings.PrefixesOf(e) {
+			if warning := settings.WildcardWarning(prefix); warning != "" {
+				output.Say("warning for %q: %s", e.Name, warning)
+			}
+		}
+	}
 }
 
 type tokenRevokeCommand struct {

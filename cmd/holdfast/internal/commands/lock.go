@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"os/exec"
 	"os/signal"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -63,6 +65,7 @@ func (c *Lock) Run() error {
 	if err != nil {
 		return err
 	}
+	c.warnIfCommand(keys)
 	own := c.UID == ""
 	if own {
 		// Unlike in "holdfast run", the uid contains no PID, because the hold outlives this
@@ -96,6 +99,18 @@ func (c *Lock) Run() error {
 		}
 		return err
 	})
+}
+
+// warnIfCommand prints a warning if the keys look like KEY COMMAND, which is how "etcdctl lock" and
+// "consul lock" run a command. Ordinary keys such as "test" name programs too, so with --exp only
+// a path counts as a command.
+func (c *Lock) warnIfCommand(keys []string) {
+	if len(keys) < 2 || c.Exp != 0 && !strings.Contains(keys[1], "/") {
+		return
+	}
+	if _, err := exec.LookPath(keys[1]); err == nil {
+		say("%q is treated as a key and is not run; %s", keys[1], settings.RunHint)
+	}
 }
 
 // formatTTL formats the remaining TTL of a new hold, rounded to hide the request's latency.

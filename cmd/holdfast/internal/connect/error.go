@@ -32,6 +32,13 @@ func ExitError(ctx context.Context, locks *client.Client, err error) error {
 		return exit.With(exit.Unavailable, "no server is available: "+e.Message)
 	case holdfast.CodeUnauthenticated:
 		return exit.With(exit.Rejected, e.Message+" ("+clientenv.Token+", --token)")
+	case holdfast.CodeNotFound:
+		// The API blames the request's path for a feature that the server lacks, but the user has
+		// not typed a path.
+		if rest, ok := strings.CutPrefix(e.Message, "path: this "); ok {
+			return exit.With(exit.Rejected, "this "+rest)
+		}
+		return exit.With(exit.Rejected, e.Message)
 	default:
 		return exit.With(exit.Rejected, e.Message)
 	}

@@ -68,17 +68,13 @@ func Status(err error) int {
 	return Failed
 }
 
-// kongMissingValue is the kong parser's message for a command line that ends with a flag whose
-// value is missing.
-const kongMissingValue = `expected value value but got "EOL" (<EOL>)`
-
 // OneLine returns the message of err as a single line.
 //
 // If the exit status is NotAcquired, Lost or Done, the message is not redacted. Such messages quote
 // lock keys, which can look like secrets but must stay readable. All other messages have secrets
 // redacted, because they may quote any argument or variable.
 func OneLine(err error) string {
-	message := strings.ReplaceAll(err.Error(), kongMissingValue, "needs a value")
+	message := err.Error()
 	if status := Status(err); status != NotAcquired && status != Lost && status != Done {
 		message = secret.Redact(message)
 	}

@@ -39,6 +39,7 @@ func (c *Command) keyring(ctx context.Context, log *slog.Logger) (*auth.Keyring,
 		return nil, exit.UsageError(err.Error())
 	}
 	warnIfNoEntries(log, file)
+	warnWildcardPermissions(log, file)
 	ring := auth.NewKeyring(file)
 	go files.Watch(ctx, func() error {
 		file, err := settings.ReadAuthFile(path)
@@ -48,6 +49,7 @@ func (c *Command) keyring(ctx context.Context, log *slog.Logger) (*auth.Keyring,
 		ring.Replace(file)
 		log.Info("the auth file was reloaded", "tokens", len(file.Entries))
 		warnIfNoEntries(log, file)
+		warnWildcardPermissions(log, file)
 		return nil
 	}, func(err error) {
 		log.Error("the changed auth file is invalid; keeping the previous version", "error", err)

@@ -19,3 +19,12 @@ func ReadAuthFile(path string) (*auth.File, error) {
 	}
 	return file, nil
 }
+
+// PrefixesOf returns the uid prefix and the key prefixes of an auth file's entry.
+func PrefixesOf(e auth.Entry) []string {
+	prefixes := []string{e.UID}
+	for _, g := range e.Grants {
+		prefixes = append(prefixes, g.Prefix)
+	}
+	return prefixes
+}

@@ -45,6 +45,12 @@ func Explain(err error) error {
 		if missing := missingArgument.FindStringSubmatch(err.Error()); missing != nil {
 			return exit.UsageError(fmt.Sprintf("missing argument %s; see %s --help", missing[1], command.FullPath()))
 		}
+		if missing := missingValue.FindStringSubmatch(err.Error()); missing != nil {
+			return explainMissingValue(missing[1], missing[2])
+		}
+		if hint := otherCommandHint(parse); hint != "" {
+			return exit.UsageError(err.Error() + "; " + hint)
+		}
 		return explainFlag(parse)
 	}
 	if rest, ok := strings.CutPrefix(err.Error(), kongUnexpected); ok {
@@ -70,6 +76,32 @@ const (
 
 // missingArgument matches kong's message for a missing positional argument, and captures its name.
 var missingArgument = regexp.MustCompile(`^expected "(<[^>]+>)`)
+
+// missingValue matches kong's message for a flag that is not followed by a value. It captures the
+// flag and the next word, which is EOL at the end of the command line.
+var missingValue = regexp.MustCompile(`^(--[\w-]+): expected \w+ value but got "(-.*|EOL)" \(`)
+
+func explainMissingValue(flag, next string) error {
+	if next == "EOL" || next == "--" {
+		return exit.UsageError(flag + ": needs a value")
+	}
+	return exit.UsageError(fmt.Sprintf("%s: needs a value; if the value starts with a dash, write %[1]s=VALUE", flag))
+}
+
+// RunHint is the advice for a user who passes a command to "holdfast lock".
+const RunHint = "to run a command, use holdfast run -k KEY -- COMMAND"
+
+// otherCommandHint names the command that the user probably needs instead of the selected one, or
+// returns "".
+func otherCommandHint(parse *kong.ParseError) string {
+	switch command, message := parse.Context.Selected().Name, parse.Error(); {
+	case command == "lock" && strings.HasPrefix(message, kongUnexpected) && slices.Contains(parse.Context.Args, "--"):
+		return RunHint
+	case command == "unlock" && strings.HasPrefix(message, "<token>"):
+		return "holdfast force releases a lock without it"
+	}
+	return ""
+}
 
 // commandSuggestions maps the names that other tools use to the equivalent Holdfast commands.
 var commandSuggestions = map[string][]string{
