@@ -1,6 +1,7 @@
 package redisapi
 
 import (
+	"context"
 	"slices"
 
 	"holdfast"
@@ -41,7 +42,7 @@ func (tx *txn) transact(toCompare, toAcquire, toChange []*entry) error {
 	if err := t.CheckSize(); err != nil {
 		return err
 	}
-	done, err := tx.server.service.Transact(ctx, t)
+	done, err := tx.server.service.Transact(tx.withRetryPolicy(ctx), t)
 	if err == nil && !done.Done {
 		tx.markRejected(true, done.Queued...)
 		return errChanged
@@ -72,9 +73,31 @@ func (tx *txn) changeHeld(entries []*entry) error {
 	}
 	// Owner is set only for compatibility. The transaction acquires nothing and so needs no owner,
 	// but a leader built from commit 6b439c89 rejects a transaction without one.
-	done, err := tx.server.service.Transact(ctx, storeapi.Transaction{Owner: tx.newUID(), Changes: lists.Map(entries, (*entry).update), Keep: ctx == tx.ctx})
+	done, err := tx.server.service.Transact(tx.withRetryPolicy(ctx), storeapi.Transaction{Owner: tx.newUID(), Changes: lists.Map(entries, (*entry).update), Keep: ctx == tx.ctx})
 	if err == nil && !done.Done {
 		return errChanged
 	}
 	return err
 }
+
+// withRetryPolicy returns the context with which tx commits.
+//
+// After a leader change, the store infers from the state of a key whether a lost attempt has created
+// or deleted it. That works for locks, which their owners delete. But a list is deleted by whoever
+// pops its last element, so a retry could push an element twice or hand it to two clients.
+func (tx *txn) withRetryPolicy(ctx context.Context) context.Context {
+	policy := storeapi.RetryKeepsNote
+	for _, e := range tx.entries {
+		if !e.changesValue() {
+			continue
+		}
+		if valueType(e.before) != listType && valueType(e.value) != listType {
+			return storeapi.WithRetryPolicy(ctx, storeapi.RetryKeepsNote)
+		}
+		policy = storeapi.NoRetry
+	}
+	return storeapi.WithRetryPolicy(ctx, policy)
+}
+
+// changesValue reports whether the txn creates or deletes the key of e, or replaces its value.
+func (e *entry) changesValue() bool { return e.exists != e.held || e.value != e.before }

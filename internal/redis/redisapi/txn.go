@@ -418,7 +418,7 @@ func (tx *txn) acquiresOrRenews() bool {
 // acquire locks the key of e, which tx believes to be free.
 func (tx *txn) acquire(e *entry) error {
 	req := holdfast.LockRequest{UID: tx.newUID(), Keys: holdfast.Keys(e.key), Exp: e.exp, Note: e.newNote()}
-	grant, err := tx.server.service.Lock(tx.lockCtx, req)
+	grant, err := tx.server.service.Lock(tx.withRetryPolicy(tx.lockCtx), req)
 	if rejection, rejected := errors.AsType[*holdfast.Error](err); rejected && rejection.Code == holdfast.CodeLocked {
 		reserved := len(rejection.Blockers) == 0 || slices.ContainsFunc(rejection.Blockers, func(b holdfast.Blocker) bool { return b.Waiting })
 		tx.markRejected(reserved, e.key)

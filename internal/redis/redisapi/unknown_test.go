@@ -38,3 +38,40 @@ func TestUnknownOutcomeHasACodeOfItsOwn(t *testing.T) {
 		}
 	}
 }
+
+// policyRecorder is a store that reports the retry policy of each write.
+type policyRecorder struct {
+	storeapi.Store
+	policies chan storeapi.RetryPolicy
+}
+
+func (s policyRecorder) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
+	s.policies <- storeapi.RetryPolicyOf(ctx)
+	return s.Store.Lock(ctx, req)
+}
+
+func (s policyRecorder) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
+	s.policies <- storeapi.RetryPolicyOf(ctx)
+	return s.Store.Transact(ctx, t)
+}
+
+func TestOnlyChangesOfListsAreNeverRetried(t *testing.T) {
+	store := policyRecorder{newMemory(t), make(chan storeapi.RetryPolicy, 1)}
+	c := dial(t, serve(t, store, Options{}))
+	for _, test := range []struct {
+		command string
+		want    storeapi.RetryPolicy
+	}{
+		{"RPUSH permits 1", storeapi.NoRetry},
+		{"EXPIRE permits 60", storeapi.RetryKeepsNote},
+		{"RPOPLPUSH permits taken", storeapi.NoRetry},
+		{"LPOP taken", storeapi.NoRetry},
+		{"HSET job owner 1", storeapi.RetryKeepsNote},
+		{"EVAL redis.call('lpush','signal',1)redis.call('del','job') 0", storeapi.RetryKeepsNote},
+	} {
+		c.do(test.command)
+		if got := <-store.policies; got != test.want {
+			t.Errorf("%s: got the retry policy %d, want %d", test.command, got, test.want)
+		}
+	}
+}

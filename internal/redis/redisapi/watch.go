@@ -33,7 +33,7 @@ func (keys watchedKeys) observeRead(e *entry) {
 // observeWrites records the connection's own changes to entries, which have been committed.
 func (keys watchedKeys) observeWrites(entries []*entry) {
 	for _, e := range entries {
-		if w := keys[e.key]; w != nil && (e.exists != e.held || e.value != e.before) {
+		if w := keys[e.key]; w != nil && e.changesValue() {
 			w.changed.Store(true)
 		}
 	}

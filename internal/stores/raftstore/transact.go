@@ -19,8 +19,9 @@ import (
 // it. If the request finally fails, some of its releases may still be retried in the background,
 // like an unlock; see independentReleases.
 func (s *Store) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
-	r := request{arrived: time.Now(), idempotent: isRetryable(t.Changes), holds: latch.ForUpdates(t.Changes)}
-	if releases := independentReleases(&t); len(releases) > 0 {
+	mayRetry := storeapi.RetryPolicyOf(ctx) != storeapi.NoRetry
+	r := request{arrived: time.Now(), idempotent: mayRetry && isRetryable(t.Changes), holds: latch.ForUpdates(t.Changes)}
+	if releases := independentReleases(&t); mayRetry && len(releases) > 0 {
 		r.releases = func() []lateRelease { return lateReleases(releases) }
 	}
 	mayHaveApplied := false // an earlier attempt had an unknown outcome
