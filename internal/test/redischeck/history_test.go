@@ -1,0 +1,169 @@
+package redischeck
+
+import (
+	"cmp"
+	"math"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+	"github.com/tidwall/redcon"
+)
+
+const (
+	clients        = 6
+	turnsPerClient = 12
+	// A client reconnects after a failed operation. The limit keeps the search small, because an
+	// operation with an unknown outcome can take effect at any later time.
+	connectionsPerClient = 3
+)
+
+// history records the operations of all clients on one pair of keys.
+type history struct {
+	prefix   string // of the keys
+	workload workload
+	began    time.Time
+	warmedUp chan struct{} // closed after a quarter of the turns
+
+	mu         sync.Mutex
+	sent       int
+	operations []porcupine.Operation
+}
+
+func (h *history) now() int64 { return int64(time.Since(h.began)) }
+
+// runClient sends the operations of the given client. It moves to the next server after a failure.
+func (h *history) runClient(client int, rng *rand.Rand, servers []*server) {
+	turns := turnsPerClient
+	for n := 0; n < connectionsPerClient && turns > 0; n++ {
+		s := servers[(client+n)%len(servers)]
+		conn, err := net.Dial("tcp", s.redis)
+		if err != nil {
+			continue
+		}
+		c := &connection{Conn: conn, number: client*connectionsPerClient + n}
+		for healthy := true; healthy && turns > 0; turns-- {
+			healthy = h.record(c, h.workload.next(rng, !s.previous))
+		}
+		conn.Close()
+	}
+}
+
+// record runs operations until one fails, and reports whether all have succeeded.
+func (h *history) record(c *connection, operations []operation) bool {
+	first := c.sequence + 1
+	for _, op := range operations {
+		c.sequence++
+		op.connection, op.sequence = c.number, c.sequence
+		commands := op.commands
+		if op.transaction {
+			commands = slices.Concat([]string{"MULTI"}, commands, []string{"EXEC"})
+		}
+		called := h.now()
+		op.reply = c.exchange(h.prefix, commands)
+		returned := h.now()
+		if op.reply == unknown {
+			returned = math.MaxInt64
+		}
+		h.mu.Lock()
+		h.operations = append(h.operations, porcupine.Operation{ClientId: c.number, Input: op, Call: called, Return: returned})
+		h.sent++
+		if h.sent == clients*turnsPerClient/4 {
+			close(h.warmedUp)
+		}
+		if op.failed() && !op.transaction {
+			// No EXEC will follow, so a pending WATCH would only enlarge the search.
+			h.operations = slices.DeleteFunc(h.operations, func(recorded porcupine.Operation) bool {
+				earlier := recorded.Input.(operation)
+				return earlier.connection == c.number && earlier.sequence >= first && strings.HasPrefix(earlier.commands[0], "WATCH")
+			})
+		}
+		h.mu.Unlock()
+		if op.failed() {
+			return false
+		}
+	}
+	return true
+}
+
+// withLostAttempts returns the input of the check: the operations, a possible lost attempt for each
+// of the n slowest, and the end.
+func (h *history) withLostAttempts(n int) []porcupine.Operation {
+	all := slices.Clone(h.operations)
+	slowest := slices.SortedFunc(slices.Values(all), func(a, b porcupine.Operation) int { return cmp.Compare(b.Return-b.Call, a.Return-a.Call) })
+	for _, recorded := range slowest[:min(n, len(slowest))] {
+		op := recorded.Input.(operation)
+		op.lostAttempt = true
+		recorded.Input, recorded.ClientId = op, recorded.ClientId+maxConnections
+		all = append(all, recorded)
+	}
+	now := h.now() + 1
+	return append(all, porcupine.Operation{Input: operation{reply: end}, Call: now, Return: now})
+}
+
+// connection is a Redis client that never retries a command.
+type connection struct {
+	net.Conn
+	number, sequence int
+}
+
+// exchange sends commands as one pipeline, and returns the last reply.
+func (c *connection) exchange(prefix string, commands []string) string {
+	var out []byte
+	for _, command := range commands {
+		words := strings.Fields(command)
+		if script, found := scripts[words[0]]; found {
+			words = append([]string{"EVAL", script.lua, "2"}, words[1:]...)
+		}
+		out = redcon.AppendArray(out, len(words))
+		for _, word := range words {
+			if slices.Contains(keyNames, word) {
+				word = prefix + word
+			}
+			out = redcon.AppendBulkString(out, word)
+		}
+	}
+	c.SetDeadline(time.Now().Add(time.Minute))
+	if _, err := c.Write(out); err != nil {
+		return unknown
+	}
+	var in []byte
+	var last redcon.RESP
+	buffer := make([]byte, 1024)
+	for missing := len(commands); missing > 0; {
+		if size, reply := redcon.ReadNextRESP(in); size > 0 {
+			in, last = in[size:], reply
+			missing--
+			continue
+		}
+		n, err := c.Read(buffer)
+		if err != nil {
+			return unknown
+		}
+		in = append(in, buffer[:n]...)
+	}
+	return formatReply(last)
+}
+
+func formatReply(r redcon.RESP) string {
+	switch raw := string(r.Raw); {
+	case raw == "$-1\r\n", raw == "*-1\r\n":
+		return null
+	case strings.HasPrefix(raw, contended):
+		return contended
+	case r.Type == redcon.Error:
+		return strings.Fields(raw)[0]
+	case r.Type == redcon.Array:
+		var elements []string
+		r.ForEach(func(element redcon.RESP) bool {
+			elements = append(elements, formatReply(element))
+			return true
+		})
+		return array(elements)
+	}
+	return r.String()
+}

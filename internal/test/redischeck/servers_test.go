@@ -1,0 +1,148 @@
+package redischeck
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"holdfast/client"
+	"holdfast/internal/test/faults"
+	"holdfast/internal/test/freeport"
+	"holdfast/internal/test/redistest"
+)
+
+type server struct {
+	*faults.Process
+	redis, url string
+	previous   bool // it runs the binary given with -previous
+}
+
+// site describes where and with which binary a test starts its servers.
+type site struct {
+	t            *testing.T
+	dir, program string
+}
+
+// deployments have the same names as in package faults.
+var deployments = map[string]func(site) []*server{
+	"memory":  func(s site) []*server { return []*server{s.start("server", "-N")} },
+	"durable": func(s site) []*server { return []*server{s.start("server", "--data-dir", "data")} },
+	"redis": func(s site) []*server {
+		url := redistest.Start(s.t).URL()
+		return []*server{s.start("server-1", "--redis-url", url), s.start("server-2", "--redis-url", url)}
+	},
+	"cluster-3": func(s site) (nodes []*server) {
+		for i := range 3 {
+			name, peer := fmt.Sprint("node-", i+1), freeport.Address(s.t)
+			args := []string{"--data-dir", filepath.Join(s.dir, name), "--node-id", name, "--peer-addr", peer, "--peer-listen", peer, "--peer-insecure"}
+			if i > 0 {
+				args = append(args, "--join", nodes[0].url)
+			}
+			if i == 2 && *previous != "" {
+				s.program = *previous
+			}
+			nodes = append(nodes, s.start(name, args...))
+		}
+		return nodes
+	},
+}
+
+func (s site) start(name string, args ...string) *server {
+	port := fmt.Sprint(freeport.Port(s.t))
+	started := &server{redis: freeport.Address(s.t), url: "http://" + net.JoinHostPort("127.0.0.1", port), previous: s.program == *previous}
+	args = append([]string{"serve", "-H", "127.0.0.1", "-p", port, "--redis-listen", started.redis}, args...)
+	started.Process = &faults.Process{Name: name, Dir: s.dir, Ready: started.ready, Command: func() *exec.Cmd {
+		command := exec.Command(s.program, args...)
+		command.Dir, command.Env = s.dir, []string{"HOME=" + s.dir}
+		return command
+	}}
+	s.t.Cleanup(func() {
+		if err := started.UnexpectedExit(); err != nil {
+			s.t.Error(err)
+		}
+		started.Kill()
+	})
+	if err := started.Start(s.t.Context()); err != nil {
+		s.t.Fatal(err)
+	}
+	return started
+}
+
+func (s *server) ready(ctx context.Context) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+"/readyz", nil)
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s responds with %s", s.Name, response.Status)
+	}
+	return nil
+}
+
+// leadership identifies a leader's time in office. It is zero for a deployment without Raft.
+type leadership struct {
+	leader *server
+	term   uint64
+}
+
+// awaitLeader waits until all nodes are ready, and returns the current leadership.
+func awaitLeader(t *testing.T, nodes []*server) (current leadership) {
+	for _, node := range nodes {
+		if err := node.AwaitReady(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := newClient(t, nodes[0])
+	defer c.Close()
+	redistest.Eventually(t, "the cluster has a leader", func() bool {
+		cluster, err := c.Cluster(t.Context())
+		i := slices.IndexFunc(nodes, func(node *server) bool { return node.Name == cluster.Leader })
+		if err != nil || i < 0 {
+			return false
+		}
+		current = leadership{nodes[i], cluster.Term}
+		return true
+	})
+	return current
+}
+
+func newClient(t *testing.T, s *server) *client.Client {
+	c, err := client.Options{Patience: -1}.New(s.url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// leaderFaults lists the ways to depose a leader. Each leaves the former leader running.
+var leaderFaults = []func(t *testing.T, leader *server){
+	func(t *testing.T, leader *server) {
+		leader.Kill()
+		if err := leader.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	},
+	func(_ *testing.T, leader *server) {
+		leader.Pause()
+		time.Sleep(2 * time.Second)
+		leader.Resume()
+	},
+	func(t *testing.T, leader *server) {
+		c := newClient(t, leader)
+		defer c.Close()
+		if err := c.StepDown(t.Context(), "a fault"); err != nil {
+			t.Logf("%s did not step down: %v", leader.Name, err)
+		}
+	},
+}
