@@ -174,6 +174,9 @@ func (t *sequencer) end(ctx context.Context, err error) error {
 			err = errMayBeHeld(err)
 		}
 	}
+	if t.queued != nil {
+		t.queued.Stop() // otherwise it would start a goroutine for every forwarded lock request
+	}
 	if t.ownsGuard {
 		t.guard.Release()
 	}

@@ -127,13 +127,24 @@ type LocalLeader struct {
 // asLeader returns the service that handles requests on this node while it is the leader.
 func (s *Store) asLeader() LocalLeader { return LocalLeader{s.local, s} }
 
-// StartLock returns a Call that does nothing until its Wait function runs. It does not start the
-// request right away, because writing to the log may block.
+// StartLock queues the command for the log, so that one goroutine can wait for all requests in a
+// follower's message. If the log cannot accept the command immediately, it returns a lazy Call.
 func (l LocalLeader) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
-	return storeapi.Lazy(l.Lock, req), nil
+	receive := engine.SendLock(l.Service, replicatedLog{l.s}, req)
+	if receive == nil {
+		return storeapi.Lazy(l.Lock, req), nil
+	}
+	return storeapi.Call[holdfast.Grant]{Receive: receive}, nil
 }
 
-// StartUnlock returns a lazy Call, like StartLock.
+// StartUnlock is like StartLock for an unlock.
 func (l LocalLeader) StartUnlock(_ context.Context, req holdfast.UnlockRequest) (storeapi.Call[[]string], error) {
-	return storeapi.Lazy(l.Unlock, req), nil
+	receive := engine.SendUnlock(replicatedLog{l.s}, req)
+	if receive == nil {
+		return storeapi.Lazy(l.Unlock, req), nil
+	}
+	return storeapi.Call[[]string]{Receive: func(context.Context) (storeapi.Call[[]string], error) {
+		keys, err := receive()
+		return storeapi.Call[[]string]{Result: keys}, err
+	}}, nil
 }
