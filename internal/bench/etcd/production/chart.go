@@ -24,8 +24,8 @@ var panels = []struct {
 	title, subtitle, unit string
 	value                 func(*measurements) float64
 }{
-	{"Lock latency at 200 pairs/s", "median, lower is better", " ms", func(m *measurements) float64 { return median(m.at(lowRate).p50) }},
-	{"Maximum throughput", "pairs/s, higher is better", "", func(m *measurements) float64 { return median(m.at(unlimited).perSecond) }},
+	{"Lock latency at 200 pairs/s", "median, lower is better", " ms", func(m *measurements) float64 { return median(m.Loads.at(lowRate).p50) }},
+	{"Maximum throughput", "pairs/s, higher is better", "", func(m *measurements) float64 { return median(m.Loads.at(unlimited).perSecond) }},
 	{"Leader loses power", "longest pause, lower is better", " s", func(m *measurements) float64 { return slices.Max(m.pauses()) }},
 }
 

@@ -14,12 +14,16 @@ import (
 	"holdfast/internal/test/netns"
 )
 
+// maxFleet limits the clients of a fleet, which all run in one process.
+const maxFleet = 1000
+
 type measureCommand struct {
 	Site     site          `embed:""`
 	Rounds   int           `default:"5" help:"Number of rounds, each with new clusters."`
 	Duration time.Duration `default:"2s" help:"Length of each measurement."`
 	Warmup   time.Duration `default:"200ms" help:"How long the load runs before each measurement."`
-	Clients  int           `default:"256" help:"Number of concurrent callers."`
+	Clients  int           `default:"256" help:"Number of concurrent callers that share one client."`
+	Fleet    int           `default:"64" help:"Number of clients in the fleet, each with one connection and one caller."`
 	TTL      time.Duration `default:"10s" help:"TTL of the locks that are held during the power loss, in whole seconds."`
 	Dir      string        `default:"/var/tmp" type:"existingdir" help:"Directory for the servers' data. It should be on a real disk."`
 	Save     string        `placeholder:"FILE" help:"Write the results of every round to this file, as JSON."`
@@ -32,6 +36,9 @@ func (m *measureCommand) load(rate int) bench.Load {
 func (m *measureCommand) Validate() error {
 	if m.Rounds < 1 {
 		return errors.New("--rounds: must be at least 1")
+	}
+	if m.Fleet < 1 || m.Fleet > maxFleet {
+		return fmt.Errorf("--fleet: must be from 1 to %d", maxFleet)
 	}
 	if m.TTL < 2*time.Second || m.TTL%time.Second != 0 {
 		return errors.New("--ttl: etcd needs whole seconds, and at least 2s")
@@ -53,7 +60,7 @@ func (m *measureCommand) Run(ctx context.Context) (err error) {
 	if err := m.Site.createCredentials(); err != nil {
 		return err
 	}
-	all := results{viaLeader: {}, viaFollower: {}, viaRedisPort: {}, viaEtcd: {}, withoutTLS: {}}
+	all := results{viaLeader: {}, viaFollower: {}, viaRedisPort: {}, viaEtcd: {}, withoutTLS: {}, viaAllNodes: {}}
 	for round := range m.Rounds {
 		fmt.Fprintf(os.Stderr, "round %d of %d\n", round+1, m.Rounds)
 		if err := m.round(ctx, round, all); err != nil {
@@ -65,7 +72,7 @@ func (m *measureCommand) Run(ctx context.Context) (err error) {
 			}
 		}
 	}
-	fmt.Print(all.loadTable(), "\n", all.securityTable(), "\n", all.powerLossTable())
+	fmt.Print(all.loadTable(), "\n", all.fleetTable(), "\n", all.securityTable(), "\n", all.powerLossTable())
 	return os.RemoveAll(m.Site.dir)
 }
 
@@ -84,7 +91,7 @@ func (r route) target(ctx context.Context) (target, error) {
 	}
 	t := target{Library: "holdfast", CA: r.site.ca(), Token: r.site.token}
 	switch r.name {
-	case viaLeader:
+	case viaLeader, viaAllNodes:
 		t.Servers = addresses(secureURL, nodes...)
 	case viaFollower:
 		t.Servers = addresses(secureURL, nodes[1], nodes[2], nodes[0])
@@ -122,40 +129,55 @@ func (m *measureCommand) round(ctx context.Context, number int, all results) err
 	}
 
 	routes := []route{{viaRedisPort, recommended}, {viaFollower, recommended}, {viaEtcd, etcd}, {viaLeader, recommended}}
-	for _, rate := range []int{lowRate, highRate, unlimited} {
-		order := slices.Clone(routes)
-		if rate == unlimited {
-			order = append(order, route{withoutTLS, plain})
-		}
+	fleets := []route{{viaRedisPort, recommended}, {viaEtcd, etcd}, {viaAllNodes, recommended}}
+	for _, step := range []struct {
+		routes []route
+		rate   int
+		fleet  bool
+	}{
+		{routes, lowRate, false},
+		{fleets, lowRate, true},
+		{routes, highRate, false},
+		{fleets, unlimited, true},
+		{slices.Concat(routes, []route{{withoutTLS, plain}}), unlimited, false},
+	} {
+		order := slices.Clone(step.routes)
 		if number%2 == 1 {
 			slices.Reverse(order)
 		}
 		for _, r := range order {
-			result, err := m.measureLoad(ctx, r, rate)
-			if err != nil {
+			if err := m.measureLoad(ctx, r, step.rate, step.fleet, all[r.name]); err != nil {
 				return fmt.Errorf("%s: %w", r.name, err)
 			}
-			if result.Failed() > 0 || result.Overloaded {
-				fmt.Fprintf(os.Stderr, "%s, rate %d: %d failed calls, %d unfinished pairs\n", r.name, rate, result.Failed(), result.Unfinished)
-			}
-			all[r.name].add(result)
 		}
 	}
 	return m.measurePowerLoss(ctx, routes, all, recommended, etcd)
 }
 
-func (m *measureCommand) measureLoad(ctx context.Context, r route, rate int) (result bench.Result, err error) {
+// measureLoad runs either one client or a fleet at the given rate, and adds a sample to into.
+func (m *measureCommand) measureLoad(ctx context.Context, r route, rate int, fleet bool, into *measurements) error {
 	t, err := r.target(ctx)
 	if err != nil {
-		return result, err
+		return err
 	}
-	t.Servers = t.Servers[:1] // etcd's client would spread the requests over all members
-	w, err := r.startWorker(job{Target: t, Load: new(m.load(rate))})
+	j, series := job{Target: t, Load: new(m.load(rate)), Clients: 1}, &into.Loads
+	if fleet {
+		j.Load.Clients, j.Clients, series = m.Fleet, m.Fleet, &into.Fleet
+	}
+	w, err := r.startWorker(j)
 	if err != nil {
-		return result, err
+		return err
 	}
-	err = w.finish(&result)
-	return result, err
+	var result bench.Result
+	if err := w.finish(&result); err != nil {
+		return err
+	}
+	if result.Failed() > 0 || result.Overloaded {
+		fmt.Fprintf(os.Stderr, "%s, %d callers, rate %d: %d failed calls, %d unfinished pairs\n",
+			r.name, j.Load.Clients, rate, result.Failed(), result.Unfinished)
+	}
+	series.add(result)
+	return nil
 }
 
 // measurePowerLoss cuts the power of each cluster's leader. The load is light, so all routes are

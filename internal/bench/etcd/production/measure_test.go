@@ -18,7 +18,7 @@ func TestScriptMeasuresEveryRoute(t *testing.T) {
 	needs.Program(t, "haproxy", "haproxy")
 	saved := filepath.Join(t.TempDir(), "results.json")
 	out, err := exec.CommandContext(t.Context(), "../../../../script/bench-production.sh",
-		"--rounds=1", "--duration=50ms", "--warmup=0s", "--clients=2", "--ttl=3s", "--save="+saved).CombinedOutput()
+		"--rounds=1", "--duration=50ms", "--warmup=0s", "--clients=2", "--fleet=3", "--ttl=3s", "--save="+saved).CombinedOutput()
 	t.Logf("output:\n%s", out)
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +34,12 @@ func TestScriptMeasuresEveryRoute(t *testing.T) {
 			t.Errorf("%s: got the loads %v and the pauses %v, want 3 loads and %d clients that paused", name, loads, pauses, powerLossClients)
 		}
 	}
-	for _, table := range []string{r.loadTable(), r.securityTable(), r.powerLossTable()} {
+	for _, name := range comparedFleets {
+		if loads := r[name].Fleet; len(loads) != 2 {
+			t.Errorf("%s: got the fleet loads %v, want 2", name, loads)
+		}
+	}
+	for _, table := range []string{r.loadTable(), r.fleetTable(), r.securityTable(), r.powerLossTable()} {
 		if !strings.Contains(string(out), table) {
 			t.Errorf("the output lacks this table of the saved results:\n%s", table)
 		}

@@ -16,10 +16,14 @@ const (
 	viaRedisPort = "Holdfast, Redis port"
 	viaEtcd      = "etcd"
 	withoutTLS   = "Holdfast, leader, no TLS or tokens"
+	viaAllNodes  = "Holdfast, Go client"
 )
 
 // compared lists the rows of the tables and of the chart.
 var compared = []string{viaLeader, viaFollower, viaRedisPort, viaEtcd}
+
+// comparedFleets lists the rows of the fleet table.
+var comparedFleets = []string{viaAllNodes, viaRedisPort, viaEtcd}
 
 // These are the measured rates, in pairs per second.
 const (
@@ -32,7 +36,8 @@ const (
 type results map[string]*measurements
 
 type measurements struct {
-	Loads     []sample  `json:"loads"`
+	Loads     samples   `json:"loads,omitempty"` // all callers share one client
+	Fleet     samples   `json:"fleet,omitempty"` // each caller has its own client
 	PowerLoss []outcome `json:"power_loss,omitempty"`
 }
 
@@ -46,16 +51,18 @@ type sample struct {
 	Overloaded bool    `json:"overloaded,omitempty"`
 }
 
-func (m *measurements) add(r bench.Result) {
-	m.Loads = append(m.Loads, sample{
+type samples []sample
+
+func (all *samples) add(r bench.Result) {
+	*all = append(*all, sample{
 		Rate: r.Rate, PerSecond: r.PerSecond, P50: math.Round(r.Lock.P50) / 1e3, P99: math.Round(r.Lock.P99) / 1e3,
 		Failed: r.Failed(), Overloaded: r.Overloaded,
 	})
 }
 
 // at returns the figures of all rounds at the given rate.
-func (m *measurements) at(rate int) (figures struct{ perSecond, p50, p99 []float64 }) {
-	for _, s := range m.Loads {
+func (all samples) at(rate int) (figures struct{ perSecond, p50, p99 []float64 }) {
+	for _, s := range all {
 		if s.Rate == rate {
 			figures.perSecond = append(figures.perSecond, s.PerSecond)
 			figures.p50 = append(figures.p50, s.P50)

@@ -14,10 +14,18 @@ import (
 
 func (r results) loadTable() string {
 	table := heading("Route", "Median at 200/s", "99% at 200/s", "Median at 1,000/s", "99% at 1,000/s", "Maximum pairs/s")
-	ms := func(rounds []float64) string { return rounded(median(rounds)) + " ms" }
 	for _, name := range compared {
-		low, high := r[name].at(lowRate), r[name].at(highRate)
-		table += row(name, ms(low.p50), ms(low.p99), ms(high.p50), ms(high.p99), rounded(median(r[name].at(unlimited).perSecond)))
+		low, high := r[name].Loads.at(lowRate), r[name].Loads.at(highRate)
+		table += row(name, ms(low.p50), ms(low.p99), ms(high.p50), ms(high.p99), rounded(median(r[name].Loads.at(unlimited).perSecond)))
+	}
+	return table
+}
+
+func (r results) fleetTable() string {
+	table := heading("Fleet", "Median at 200/s", "99% at 200/s", "Maximum pairs/s", "Slowest round", "Fastest round")
+	for _, name := range comparedFleets {
+		low, rounds := r[name].Fleet.at(lowRate), r[name].Fleet.at(unlimited).perSecond
+		table += row(name, ms(low.p50), ms(low.p99), rounded(median(rounds)), rounded(slices.Min(rounds)), rounded(slices.Max(rounds)))
 	}
 	return table
 }
@@ -25,7 +33,7 @@ func (r results) loadTable() string {
 func (r results) securityTable() string {
 	table := heading("Route", "Maximum pairs/s", "Slowest round", "Fastest round")
 	for _, name := range []string{viaLeader, withoutTLS} {
-		rounds := r[name].at(unlimited).perSecond
+		rounds := r[name].Loads.at(unlimited).perSecond
 		table += row(name, rounded(median(rounds)), rounded(slices.Min(rounds)), rounded(slices.Max(rounds)))
 	}
 	return table
@@ -39,6 +47,9 @@ func (r results) powerLossTable() string {
 	}
 	return table
 }
+
+// ms formats the median of the latencies of all rounds.
+func ms(rounds []float64) string { return rounded(median(rounds)) + " ms" }
 
 func heading(cells ...string) string {
 	return row(cells...) + row(slices.Repeat([]string{"---"}, len(cells))...)

@@ -15,9 +15,10 @@ import (
 // job is the input of a worker. Without a load, the worker runs [holdAndProbe] until its input is
 // closed.
 type job struct {
-	Target target
-	Load   *bench.Load
-	TTL    time.Duration
+	Target  target
+	Load    *bench.Load
+	Clients int // the number of clients over which the load's callers are spread
+	TTL     time.Duration
 }
 
 // worker is a child process on the client machine. It reads a job and writes its result as JSON.
@@ -68,7 +69,7 @@ func (workerCommand) Run(ctx context.Context) error {
 	output := json.NewEncoder(os.Stdout)
 	var result any
 	if j.Load != nil {
-		result, err = runLoad(ctx, j.Target, *j.Load)
+		result, err = runLoad(ctx, j.Target, *j.Load, j.Clients)
 	} else {
 		result, err = holdAndProbe(ctx, j.Target, j.TTL, func() error {
 			if err := output.Encode("ready"); err != nil {

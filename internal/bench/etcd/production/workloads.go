@@ -19,23 +19,31 @@ const (
 	probeInterval = 100 * time.Millisecond
 )
 
-// runLoad measures callers that share one client.
-func runLoad(ctx context.Context, t target, load bench.Load) (bench.Result, error) {
-	lib, err := t.connect(ctx)
-	if err != nil {
-		return bench.Result{}, err
+// runLoad spreads the load's callers over the given number of clients, and measures them. The
+// clients are assigned to the target's servers in turn.
+func runLoad(ctx context.Context, t target, load bench.Load, clients int) (bench.Result, error) {
+	libs := make([]library, clients)
+	for i := range libs {
+		// Given several servers, etcd's client would connect to all of them.
+		single := t
+		single.Servers = []string{t.Servers[i%len(t.Servers)]}
+		var err error
+		libs[i], err = single.connect(ctx)
+		if err != nil {
+			return bench.Result{}, err
+		}
 	}
 	// Concurrent pairs fill the connection pool, which keeps TLS handshakes out of the measurement.
 	errs := make([]error, load.Clients)
 	var callers sync.WaitGroup
 	for i := range errs {
-		callers.Go(func() { errs[i] = completePair(ctx, lib) })
+		callers.Go(func() { errs[i] = completePair(ctx, libs[i%clients]) })
 	}
 	callers.Wait()
 	if err := errors.Join(errs...); err != nil {
 		return bench.Result{}, err
 	}
-	return bench.Run(ctx, load, func(_ int, uid string) bench.Owner { return lib.owner(uid) })
+	return bench.Run(ctx, load, func(i int, uid string) bench.Owner { return libs[i%clients].owner(uid) })
 }
 
 // outcome describes how a power loss affected one client.
