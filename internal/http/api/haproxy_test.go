@@ -28,16 +28,17 @@ func (s *testServer) behindHAProxy(without string) *testServer {
 	}
 	port := freeport.Port(s.T)
 	config := strings.Replace(string(sample), "bind :80", fmt.Sprintf("bind 127.0.0.1:%d", port), 1)
+	if !strings.Contains(config, without) {
+		s.T.Fatalf("the sample has no %q", without)
+	}
+	config = strings.Replace(config, without, "", 1)
 	for i := range 3 {
 		config = strings.Replace(config, fmt.Sprintf("10.0.0.%d:3000 check", i+1), s.Address+" check inter 50ms", 1)
 	}
 	// The interval is also the default timeout of a check, and failed checks close connections.
 	config = strings.Replace(config, "option httpchk\n", "option httpchk\ntimeout check 1m\n", 1)
-	if without != "" && !strings.Contains(config, without) {
-		s.T.Fatalf("the sample has no %q", without)
-	}
 	file := filepath.Join(s.T.TempDir(), "haproxy.cfg")
-	if err := os.WriteFile(file, []byte(strings.Replace(config, without, "", 1)), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		s.T.Fatal(err)
 	}
 	return s.behind(port, exec.Command(needs.Program(s.T, "haproxy", "haproxy", "/usr/sbin/haproxy"), "-db", "-f", file))
@@ -76,6 +77,48 @@ func TestRequestIsWithdrawnThroughAProxyThatHidesItsEnd(t *testing.T) {
 	}
 	proxied.Post("/withdraw", withdrawal7).WantStatus(200).WantBody(`{"withdrawn":true}`)
 	s.AwaitQueue("k")
+}
+
+func TestHAProxySampleClosesStreamsOnlyIfServerStaysUnready(t *testing.T) {
+	var failures atomic.Int64 // how many more health checks fail
+	s := openOver(t, openStore(t), Options{Ready: func(context.Context) error {
+		if failures.Add(-1) < 0 {
+			return nil
+		}
+		return errors.New("there is no leader")
+	}})
+	proxied := s.behindHAProxy("server two 10.0.0.2:3000 check\n    server three 10.0.0.3:3000 check")
+	awaitSuccessfulChecks := func() {
+		apitest.Eventually(t, func() string {
+			if failures.Load() > -4 {
+				return "HAProxy has not checked the server often enough"
+			}
+			return ""
+		})
+	}
+	awaitSuccessfulChecks()
+	socket, _, err := websocket.DefaultDialer.Dial("ws://"+proxied.Address+"/stream", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
+	closed := make(chan error, 1)
+	go func() {
+		for {
+			if _, _, err := socket.ReadMessage(); err != nil {
+				closed <- err
+				return
+			}
+		}
+	}()
+
+	failures.Store(2) // as in an election that takes up to two seconds
+	awaitSuccessfulChecks()
+	if len(closed) > 0 {
+		t.Fatalf("two failed checks closed the stream (%v), want it to stay open", <-closed)
+	}
+	failures.Store(3)
+	apitest.Receive(t, closed)
 }
 
 // The shortest configuration of a health check asks with OPTIONS.
