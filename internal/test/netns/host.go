@@ -140,6 +140,24 @@ func (h *Host) Drop(matches ...string) error {
 	return run(h.namespace().command("nft", "-f", "-"), strings.Join(rules, "\n")+"\n")
 }
 
+// Balance makes the host forward each new connection on a TCP port to one of the targets, chosen at
+// random, as kube-proxy does. Without targets, the host refuses new connections. A call replaces the
+// host's earlier targets, but does not affect existing connections.
+func (h *Host) Balance(port uint16, targets ...*Host) error {
+	rules := []string{
+		"add table ip balancer",
+		"add chain ip balancer incoming { type nat hook prerouting priority -100; }",
+		"add chain ip balancer outgoing { type nat hook postrouting priority 100; }",
+		"flush table ip balancer",
+		"add rule ip balancer outgoing ct status dnat masquerade",
+	}
+	for i, target := range targets {
+		rules = append(rules, fmt.Sprintf("add rule ip balancer incoming tcp dport %d numgen random mod %d == 0 dnat to %s", port, len(targets)-i, target.Addr()))
+	}
+	const script = "echo 1 >/proc/sys/net/ipv4/ip_forward && exec nft -f -"
+	return run(h.namespace().command("sh", "-c", script), strings.Join(rules, "\n")+"\n")
+}
+
 // From returns a match for [Host.Drop] that selects the packets from h.
 func From(h *Host) string { return "ip saddr " + h.Addr().String() }
 
