@@ -1,26 +1,41 @@
 // An agent that uses the TypeScript client. agent_test.go describes the commands and the reports.
 // The argument is the directory of the compiled client.
+import { setMaxListeners } from "node:events";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 
-const { Holdfast } = createRequire(import.meta.url)(resolve(process.argv[2], "index.js"));
-const locks = Holdfast.fromEnv();
+const require = createRequire(import.meta.url);
+
+/** Returns a client from a new copy of the library, so that it shares no connection with others. */
+function newClient() {
+  for (const path of Object.keys(require.cache)) delete require.cache[path];
+  return require(resolve(process.argv[2], "index.js")).Holdfast.fromEnv();
+}
+
+setMaxListeners(0); // each copy of the library listens to all sockets of fetch
+const locks = newClient();
 
 /** @type {Map<string, () => void>} */
 const releases = new Map();
 
-/** @type {Record<string, (key: string) => Promise<void>>} */
+/** @type {(client: typeof locks, key: string, options: { exp?: number }) => Promise<void>} */
+async function hold(client, key, options) {
+  const released = new Promise((release) => releases.set(key, release));
+  await client.withLock([key], options, async (signal) => {
+    console.log("granted", key);
+    signal.onabort = () => console.log("lost", key);
+    await released;
+    signal.onabort = null;
+    signal.throwIfAborted();
+  });
+  console.log("released", key);
+}
+
+/** @type {Record<string, (key: string, ttl?: string) => Promise<void>>} */
 const commands = {
-  async hold(key) {
-    const released = new Promise((release) => releases.set(key, release));
-    await locks.withLock([key], async (signal) => {
-      console.log("granted", key);
-      await released;
-      signal.throwIfAborted();
-    });
-    console.log("released", key);
-  },
+  hold: (key) => hold(locks, key, {}),
+  job: (key, ttl) => hold(newClient(), key, { exp: 1000 * Number(ttl) }),
   async release(key) {
     releases.get(key)();
   },
@@ -33,6 +48,6 @@ const commands = {
 
 console.log("started agent");
 for await (const line of createInterface({ input: process.stdin })) {
-  const [command, key] = line.split(" ");
-  commands[command](key).catch((error) => console.log("failed", key, String(error)));
+  const [command, key, ttl] = line.split(" ");
+  commands[command](key, ttl).catch((error) => console.log("failed", key, String(error)));
 }

@@ -1,8 +1,10 @@
 """An agent that uses the Python client, or redis-py if LOCKS_URL is set.
 
-agent_test.go describes the commands and the reports.
+With the argument "asyncio", it uses AsyncClient. agent_test.go describes the
+commands and the reports.
 """
 
+import asyncio
 import importlib
 import os
 import sys
@@ -10,7 +12,7 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from holdfast_lock import Client
+from holdfast_lock import AsyncClient, Client, Event, Hold
 
 releases: dict[str, threading.Event] = {}
 
@@ -19,12 +21,31 @@ def report(line: str) -> None:
     os.write(1, f"{line}\n".encode())
 
 
+def report_event(key: str, event: Event) -> None:
+    if event.type == "granted":
+        report(f"owner {key} {event.uid}")
+    elif event.type == "gap":
+        report(f"gap {key}")
+
+
+def job_hold(kind: type[Client | AsyncClient], key: str, ttl: str) -> Hold:
+    # Clients with equal settings would share their connections.
+    locks = kind(uid_prefix=key)
+    return locks.hold(key, exp=int(ttl), on_lost=lambda: report(f"lost {key}"))
+
+
 class HoldfastAgent:
     def __init__(self) -> None:
         self.locks = Client()
 
     def hold(self, key: str) -> None:
-        with self.locks.hold(key) as held:
+        self.work(key, self.locks.hold(key))
+
+    def job(self, key: str, ttl: str) -> None:
+        self.work(key, job_hold(Client, key, ttl))
+
+    def work(self, key: str, hold: Hold) -> None:
+        with hold as held:
             report(f"granted {key}")
             releases[key].wait()
             held.check()
@@ -32,10 +53,31 @@ class HoldfastAgent:
 
     def watch(self, key: str) -> None:
         for event in self.locks.events(key):
-            if event.type == "granted":
-                report(f"owner {key} {event.uid}")
-            elif event.type == "gap":
-                report(f"gap {key}")
+            report_event(key, event)
+
+
+class AsyncAgent:
+    """Runs each command in its own event loop."""
+
+    def hold(self, key: str) -> None:
+        asyncio.run(self.work(key, AsyncClient().hold(key)))
+
+    def job(self, key: str, ttl: str) -> None:
+        asyncio.run(self.work(key, job_hold(AsyncClient, key, ttl)))
+
+    async def work(self, key: str, hold: Hold) -> None:
+        async with hold as held:
+            report(f"granted {key}")
+            await asyncio.to_thread(releases[key].wait)
+            held.check()
+        report(f"released {key}")
+
+    def watch(self, key: str) -> None:
+        asyncio.run(self.follow(key))
+
+    async def follow(self, key: str) -> None:
+        async for event in AsyncClient().events(key):
+            report_event(key, event)
 
 
 class RedisAgent:
@@ -51,23 +93,27 @@ class RedisAgent:
         report(f"released {key}")
 
 
-def run(command: Callable[[str], None], key: str) -> None:
+def run(command: Callable[..., None], key: str, *args: str) -> None:
     try:
-        command(key)
+        command(key, *args)
     except Exception as error:
         report(f"failed {key} {error!r}")
 
 
 def main() -> None:
-    agent = RedisAgent() if "LOCKS_URL" in os.environ else HoldfastAgent()
+    agent: HoldfastAgent | AsyncAgent | RedisAgent
+    if "LOCKS_URL" in os.environ:
+        agent = RedisAgent()
+    else:
+        agent = AsyncAgent() if "asyncio" in sys.argv else HoldfastAgent()
     report("started agent")
     for line in sys.stdin:
-        command, key = line.split()
+        command, key, *rest = line.split()
         if command == "release":
             releases[key].set()
             continue
         releases[key] = threading.Event()
-        args = getattr(agent, command), key
+        args = getattr(agent, command), key, *rest
         threading.Thread(target=run, args=args, daemon=True).start()
 
 

@@ -9,7 +9,9 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
+	"time"
 
 	"holdfast"
 	"holdfast/client"
@@ -22,6 +24,7 @@ const agentArgument = "agent"
 // agentClient executes the commands of an agent.
 type agentClient interface {
 	hold(key string, release <-chan struct{}) error
+	job(key string, ttl time.Duration, release <-chan struct{}) error
 	watch(key string) error
 }
 
@@ -36,19 +39,29 @@ func runAgent() {
 	}
 	fmt.Println("started agent")
 	releases := map[string]chan struct{}{}
+	start := func(key string, hold func(release <-chan struct{}) error) {
+		release := make(chan struct{})
+		releases[key] = release
+		go func() {
+			if err := hold(release); err != nil {
+				fmt.Println("failed", key, err)
+				return
+			}
+			fmt.Println("released", key)
+		}()
+	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		command, key, _ := strings.Cut(lines.Text(), " ")
+		words := strings.Fields(lines.Text())
+		command, key := words[0], words[1]
 		switch command {
 		case "hold":
-			release := make(chan struct{})
-			releases[key] = release
-			go func() {
-				if err := locks.hold(key, release); err != nil {
-					fmt.Println("failed", key, err)
-					return
-				}
-				fmt.Println("released", key)
-			}()
+			start(key, func(release <-chan struct{}) error { return locks.hold(key, release) })
+		case "job":
+			ttl, err := time.ParseDuration(words[2] + "s")
+			if err != nil {
+				log.Fatal(err)
+			}
+			start(key, func(release <-chan struct{}) error { return locks.job(key, ttl, release) })
 		case "release":
 			close(releases[key])
 		case "watch":
@@ -78,12 +91,30 @@ func reportEvent(key string, kind holdfast.EventType, uid string) {
 type goAgent struct{ locks *client.Client }
 
 func (a goAgent) hold(key string, release <-chan struct{}) error {
-	held, err := a.locks.Hold(context.Background(), holdfast.Keys(key))
+	return holdUntil(release, a.locks, key)
+}
+
+func (goAgent) job(key string, ttl time.Duration, release <-chan struct{}) error {
+	locks, err := client.FromEnv()
+	if err != nil {
+		return err
+	}
+	defer locks.Close()
+	return holdUntil(release, locks, key, client.Exp(ttl))
+}
+
+func holdUntil(release <-chan struct{}, locks *client.Client, key string, options ...client.Option) error {
+	held, err := locks.Hold(context.Background(), holdfast.Keys(key), options...)
 	if err != nil {
 		return err
 	}
 	fmt.Println("granted", key)
-	<-release
+	select {
+	case <-release:
+	case <-held.Context().Done():
+		fmt.Println("lost", key)
+		<-release
+	}
 	return errors.Join(held.Err(), held.Unlock(context.Background()))
 }
 
@@ -104,7 +135,16 @@ func (a goAgent) watch(key string) error {
 type cliAgent struct{ program string }
 
 func (a cliAgent) hold(key string, release <-chan struct{}) error {
-	command := exec.Command(a.program, "run", "--quiet", "-k", key, "--", "sh", "-c", `echo granted "$0"; exec cat`, key)
+	return a.runUntil(release, key)
+}
+
+func (a cliAgent) job(key string, ttl time.Duration, release <-chan struct{}) error {
+	return a.runUntil(release, key, "--exp", ttl.String())
+}
+
+func (a cliAgent) runUntil(release <-chan struct{}, key string, flags ...string) error {
+	const script = `trap 'echo lost "$0"; exit 1' TERM; echo granted "$0"; read -r _ || true`
+	command := exec.Command(a.program, slices.Concat([]string{"run", "--quiet", "-k", key}, flags, []string{"--", "sh", "-c", script, key})...)
 	command.Stdout, command.Stderr = os.Stdout, os.Stderr
 	stdin, err := command.StdinPipe()
 	if err != nil {

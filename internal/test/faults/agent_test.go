@@ -19,6 +19,8 @@ import (
 // command per line, executes the commands concurrently, and prints one report per line:
 //
 //	hold KEY      waits for the lock, reports "granted KEY", and keeps renewing the lock
+//	job KEY TTL   is like hold, but with its own client and connections, and a TTL in seconds;
+//	              reports "lost KEY" as soon as the client tells the application to stop
 //	release KEY   unlocks, and reports "released KEY" if the lock was held until now
 //	watch KEY     reports "owner KEY UID" for each grant, and "gap KEY" for missed events
 //
@@ -42,13 +44,17 @@ func (s *testbed) agents(on, via *netns.Host) []*agent {
 	return s.agentsOf(on, servers...)
 }
 
-// agentsOf is like agents, but takes the complete list of servers.
-func (s *testbed) agentsOf(on *netns.Host, servers ...*netns.Host) []*agent {
-	env := []string{
+// clientSettings returns the environment variables for a Holdfast client of the given servers.
+func (s *testbed) clientSettings(servers ...*netns.Host) []string {
+	return []string{
 		"HOLDFAST_SERVER=" + strings.Join(s.urls(servers...), ","), "HOLDFAST_TOKEN=" + s.tokens["app"],
 		"HOLDFAST_CA=" + s.ca(), "NODE_EXTRA_CA_CERTS=" + s.ca(),
 	}
-	via := "-via-" + servers[0].Name
+}
+
+// agentsOf is like agents, but takes the complete list of servers.
+func (s *testbed) agentsOf(on *netns.Host, servers ...*netns.Host) []*agent {
+	env, via := s.clientSettings(servers...), "-via-"+servers[0].Name
 	return []*agent{
 		s.startAgent("go"+via, on, env, os.Args[0], agentArgument),
 		s.startAgent("cli"+via, on, env, os.Args[0], agentArgument, s.d.Program),
@@ -57,11 +63,18 @@ func (s *testbed) agentsOf(on *netns.Host, servers ...*netns.Host) []*agent {
 	}
 }
 
+// asyncioAgent starts an agent that uses Python's AsyncClient.
+func (s *testbed) asyncioAgent(on *netns.Host, servers ...*netns.Host) *agent {
+	return s.startAgent("asyncio-via-"+servers[0].Name, on, s.clientSettings(servers...), pythonProgram(), "agent.py", "asyncio")
+}
+
 // redisAgent starts an agent that reaches the load balancer with redis-py, configured as in the
-// migration guide. It cannot watch, and it polls instead of joining a queue.
-func (s *testbed) redisAgent(on *netns.Host) *agent {
+// migration guide. It cannot watch or run jobs, and it polls instead of joining a queue.
+func (s *testbed) redisAgent(on *netns.Host) *agent { return s.redisAgentVia(on, s.balancer) }
+
+func (s *testbed) redisAgentVia(on, balancer *netns.Host) *agent {
 	s.must(os.WriteFile(filepath.Join(s.d.Dir, "locks.py"), []byte(manualFile(s.t, "migrate-from-redis.md", "locks.py")), 0o644))
-	address := fmt.Sprintf("rediss://default:%s@%s:6380?ssl_check_hostname=true&ssl_ca_certs=%s", s.tokens["app"], s.balancer.FullName(), url.QueryEscape(s.ca()))
+	address := fmt.Sprintf("rediss://default:%s@%s:6380?ssl_check_hostname=true&ssl_ca_certs=%s", s.tokens["app"], balancer.FullName(), url.QueryEscape(s.ca()))
 	return s.startAgent("redis-py", on, []string{"LOCKS_URL=" + address, "REDIS_URL=" + address}, pythonProgram(), "agent.py")
 }
 

@@ -28,11 +28,12 @@ type machines struct {
 	d       *Deployment
 	network *netns.Network
 
-	nodes       []*netns.Host // in the order of d.Processes and d.Servers
-	clients     []*netns.Host
-	nameServers []*netns.Host
-	balancer    *netns.Host
-	ops         *netns.Host // the machine of the test itself, which is exempt from faults
+	nodes          []*netns.Host // in the order of d.Processes and d.Servers
+	clients        []*netns.Host
+	nameServers    []*netns.Host
+	balancer       *netns.Host // runs HAProxy
+	nginx, service *netns.Host // for other load balancers, which a test may start
+	ops            *netns.Host // the machine of the test itself, which is exempt from faults
 
 	haproxy  *Process
 	tokens   map[string]string // access tokens by name
@@ -41,7 +42,7 @@ type machines struct {
 
 func production(s Site) (*Deployment, error) {
 	// The nodes come first, so that they get the addresses in the sample proxy configurations.
-	network, err := netns.New(s.Dir, "n1", "n2", "n3", "c1", "c2", "c3", "ns1", "ns2", "lb", "ops")
+	network, err := netns.New(s.Dir, "n1", "n2", "n3", "c1", "c2", "c3", "ns1", "ns2", "lb", "ops", "nginx", "service")
 	if err != nil {
 		return nil, err
 	}
@@ -50,6 +51,7 @@ func production(s Site) (*Deployment, error) {
 	d.machines = &machines{
 		d: d, network: network, tokens: map[string]string{},
 		nodes: hosts[0:3], clients: hosts[3:6], nameServers: hosts[6:8], balancer: network.Host("lb"), ops: network.Host("ops"),
+		nginx: network.Host("nginx"), service: network.Host("service"),
 	}
 	if err := d.machines.install(); err != nil {
 		d.machines.close()
@@ -81,7 +83,7 @@ func (m *machines) createCredentials() error {
 	if err := m.d.issueCertificate("peers", "peer", names...); err != nil {
 		return err
 	}
-	if err := m.d.issueCertificate("api", "server", append(names, m.balancer.FullName())...); err != nil {
+	if err := m.d.issueCertificate("api", "server", append(names, m.balancer.FullName(), m.nginx.FullName(), m.service.FullName())...); err != nil {
 		return err
 	}
 	for name, permissions := range map[string]string{
@@ -115,9 +117,12 @@ func (m *machines) addNode(h *netns.Host) error {
 		command.Env = append(plainEnvironment(), wallClock+"="+p.Clock, "DATA_DIR="+p.Data,
 			"NODE_ID="+h.Name, "PEER_ADDR="+h.FullName()+":7000",
 			"HOST=0.0.0.0", "PEER_LISTEN=0.0.0.0:7000", "REDIS_LISTEN=0.0.0.0:6380",
-			"AUTH_FILE=auth.json", "TLS_CERT=api/server.pem", "TLS_KEY=api/server-key.pem",
-			"PEER_CERT=peers/peer.pem", "PEER_KEY=peers/peer-key.pem", "PEER_CA=peers/ca.pem",
-			"JOIN="+strings.Join(m.urls(m.nodes...), ","), "FIRST_NODE=n1", "JOIN_CA="+m.ca(), "JOIN_TOKEN="+m.tokens["node"])
+			"AUTH_FILE=auth.json", "PEER_CERT=peers/peer.pem", "PEER_KEY=peers/peer-key.pem", "PEER_CA=peers/ca.pem",
+			"JOIN="+strings.Join(m.urls(m.nodes...), ","), "FIRST_NODE=n1", "JOIN_TOKEN="+m.tokens["node"])
+		if !m.d.PlainAPI {
+			command.Env = append(command.Env, "TLS_CERT=api/server.pem", "TLS_KEY=api/server-key.pem", "JOIN_CA="+m.ca())
+		}
+		command.Env = append(command.Env, m.d.Settings...)
 		return command
 	}
 	m.d.Processes = append(m.d.Processes, p)
@@ -133,7 +138,10 @@ func (m *machines) addHAProxy() error {
 	m.haproxy = &Process{Name: "haproxy", Dir: m.d.Dir, Killable: true, NoFaults: true,
 		Command: func() *exec.Cmd {
 			command := m.balancer.Command("haproxy", "-db", "-f", "../../../deploy/haproxy.cfg")
-			command.Env = append(plainEnvironment(), "HOLDFAST_NODE_CA="+m.ca(), "HOLDFAST_REDIS_BIND=:6380")
+			command.Env = append(plainEnvironment(), "HOLDFAST_REDIS_BIND=:6380")
+			if !m.d.PlainAPI {
+				command.Env = append(command.Env, "HOLDFAST_NODE_CA="+m.ca())
+			}
 			return command
 		},
 		Ready: func(ctx context.Context) error { return ready(ctx, gateway) },
@@ -151,7 +159,7 @@ func (m *machines) gateway(h *netns.Host) (string, error) {
 	}
 	server := httptest.NewServer(&httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
-			r.SetURL(&url.URL{Scheme: "https", Host: m.apiAddress(h)})
+			r.SetURL(m.apiURL(h))
 			r.Out.Header.Set("Authorization", "Bearer "+m.tokens["ops"])
 		},
 		// An idle connection would break silently when its node loses power.
@@ -163,17 +171,27 @@ func (m *machines) gateway(h *netns.Host) (string, error) {
 }
 
 func (m *machines) apiAddress(h *netns.Host) string {
-	if h == m.balancer {
-		return h.FullName() + ":443"
+	switch {
+	case h != m.balancer && h != m.nginx:
+		return h.FullName() + ":3000"
+	case m.d.PlainAPI:
+		return h.FullName() + ":80"
 	}
-	return h.FullName() + ":3000"
+	return h.FullName() + ":443"
 }
 
-// urls returns the URLs of nodes or of the load balancer, for use inside the network.
+func (m *machines) apiURL(h *netns.Host) *url.URL {
+	if m.d.PlainAPI {
+		return &url.URL{Scheme: "http", Host: m.apiAddress(h)}
+	}
+	return &url.URL{Scheme: "https", Host: m.apiAddress(h)}
+}
+
+// urls returns the URLs of nodes or of load balancers, for use inside the network.
 func (m *machines) urls(hosts ...*netns.Host) []string {
 	var urls []string
 	for _, h := range hosts {
-		urls = append(urls, "https://"+m.apiAddress(h))
+		urls = append(urls, m.apiURL(h).String())
 	}
 	return urls
 }

@@ -2,15 +2,9 @@ package faults
 
 import (
 	"flag"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
-	"holdfast/internal/test/needs"
 	"holdfast/internal/test/netns"
 )
 
@@ -32,13 +26,9 @@ func TestProduction(t *testing.T) {
 	program := programToTest(t)
 	for name, run := range map[string]func(*testbed){
 		"healthy":                       staysUneventful,
-		"behind nginx":                  worksBehindNginx,
 		"name server and leader die":    survivesNameServerAndLeader,
 		"node changes its address":      findsMovedNode,
 		"first address is dead":         skipsDeadFirstAddress,
-		"leader loses power":            survivesLeaderPowerLoss,
-		"follower loses power":          survivesFollowerPowerLoss,
-		"follower is cut off":           survivesIsolatedFollower,
 		"peer port is blocked":          survivesBlockedPeerPort,
 		"path heals after the failover": discardsAbandonedRequests,
 	} {
@@ -120,40 +110,6 @@ func skipsDeadFirstAddress(s *testbed) {
 	s.wantNoTimeout("first lock of a new client", s.lockAndUnlock(s.agents(s.clients[0], s.follower), "new"), dialTimeout)
 }
 
-func survivesLeaderPowerLoss(s *testbed) {
-	check := s.populate(s.leader, s.follower)
-	callers := s.connectedAgents(s.leader)
-	s.must(s.powerOff(s.leader))
-	settled := time.After(lossTime)
-	s.t.Logf("next lock: %v", s.lockAndUnlock(callers, "after"))
-	<-settled
-	check()
-}
-
-func survivesFollowerPowerLoss(s *testbed) {
-	survivesFollowerFailure(s, func() { s.must(s.powerOff(s.follower)) })
-}
-
-func survivesIsolatedFollower(s *testbed) {
-	survivesFollowerFailure(s, func() {
-		s.must(s.follower.Drop(netns.From(s.leader), netns.From(s.survivor)))
-		s.must(s.leader.Drop(netns.From(s.follower)))
-		s.must(s.survivor.Drop(netns.From(s.follower)))
-	})
-}
-
-func survivesFollowerFailure(s *testbed, fail func()) {
-	// A healthy event stream can be silent for this long, so its own timeout is even longer.
-	const streamSilence = 30 * time.Second
-	checkWatchers := s.watch(s.agents(s.clients[1], s.follower))
-	check := s.populate(s.follower, s.leader)
-	fail()
-	settled := time.After(lossTime)
-	s.wantNoTimeout("next event", checkWatchers(), streamSilence)
-	<-settled
-	check()
-}
-
 // The leader's own connections keep working, so it stays in office, but neither follower can
 // forward requests to it.
 func survivesBlockedPeerPort(s *testbed) {
@@ -188,25 +144,4 @@ func discardsAbandonedRequests(s *testbed) {
 		look()
 		return unsent == ""
 	})
-}
-
-func worksBehindNginx(s *testbed) {
-	const module = "/usr/lib/nginx/modules/ngx_stream_module.so"
-	program := needs.Program(s.t, "nginx", "nginx")
-	if _, err := os.Stat(module); err != nil {
-		needs.Missing(s.t, "this test needs nginx's stream module; install it with: apt-get install libnginx-mod-stream")
-	}
-	sample, err := os.ReadFile("../../../deploy/nginx-stream.conf")
-	s.must(err)
-	enabled, commented, _ := strings.Cut(string(sample), "uncomment these lines")
-	config := filepath.Join(s.d.Dir, "nginx.conf")
-	s.must(os.WriteFile(config, fmt.Appendf(nil, "load_module %s; daemon off; master_process off; pid nginx.pid; error_log stderr; events {}\n%s%s",
-		module, enabled, strings.ReplaceAll(commented, "#", "")), 0o644))
-	s.must(s.haproxy.Terminate())
-	nginx := &Process{Name: "nginx", Dir: s.d.Dir, Ready: s.haproxy.Ready, Command: func() *exec.Cmd {
-		return s.balancer.Command(program, "-p", s.d.Dir, "-c", config, "-e", "stderr")
-	}}
-	s.must(nginx.Start(s.t.Context()))
-	defer nginx.Kill()
-	s.lockAndUnlock(append(s.agents(s.clients[0], s.balancer), s.redisAgent(s.clients[0])), "proxied")
 }

@@ -59,6 +59,11 @@ func manualFile(t *testing.T, page, name string) string {
 
 // startDeployment runs a deployment until the test ends. It keeps the logs of a failed test.
 func startDeployment(t *testing.T, program, name string) *Deployment {
+	return startDeploymentAt(t, Site{Program: program}, name)
+}
+
+// startDeploymentAt is like startDeployment, but takes a site, whose directory it creates.
+func startDeploymentAt(t *testing.T, site Site, name string) *Deployment {
 	dir, err := os.MkdirTemp("", "holdfast-faults-")
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +75,8 @@ func startDeployment(t *testing.T, program, name string) *Deployment {
 			os.RemoveAll(dir)
 		}
 	})
-	d, err := Deployments[name](Site{Program: program, Dir: dir})
+	site.Dir = dir
+	d, err := Deployments[name](site)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +103,11 @@ type testbed struct {
 }
 
 func newTestbed(t *testing.T, program string) *testbed {
-	s := &testbed{t: t, machines: startDeployment(t, program, Production).machines}
+	return newTestbedAt(t, Site{Program: program})
+}
+
+func newTestbedAt(t *testing.T, site Site) *testbed {
+	s := &testbed{t: t, machines: startDeploymentAt(t, site, Production).machines}
 	via := s.d.Client()
 	defer via.Close()
 	s.await("the cluster has a leader and two followers", func() bool {

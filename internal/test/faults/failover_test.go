@@ -1,0 +1,239 @@
+package faults
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"holdfast/internal/test/netns"
+)
+
+var allEvents = flag.Bool("all-events", false, "run every event of TestProductionFailover, as make faults does")
+
+// route is a way in which clients reach the cluster.
+type route string
+
+const (
+	viaList    route = "list"
+	viaHAProxy route = "HAProxy"
+	viaNginx   route = "nginx"
+	viaService route = "Service"
+)
+
+// balancerSettings are the settings that docs/load-balancers.md recommends for the nodes.
+var balancerSettings = []string{"KEEP_PLACES=20s"}
+
+// setups lists the routes. Those that need the same settings on the nodes share a cluster.
+var setups = []struct {
+	name   string
+	site   Site
+	routes []route
+}{
+	{"direct", Site{}, []route{viaList}},
+	{"TLS", Site{Settings: balancerSettings}, []route{viaHAProxy, viaNginx, viaService}},
+	{"plain", Site{Settings: balancerSettings, PlainAPI: true}, []route{viaHAProxy, viaNginx}},
+}
+
+// outage is what happens to a node.
+type outage string
+
+const (
+	restartInTurn outage = "rolling restart"
+	powerLoss     outage = "power loss"
+	freeze        outage = "freeze"
+	isolation     outage = "isolation"
+)
+
+// nodeEvent is an outage of a follower or of the leader. A rolling restart affects all nodes.
+type nodeEvent struct {
+	name     string
+	outage   outage
+	ofLeader bool
+	routine  []string // the setups that run without -all-events
+}
+
+var nodeEvents = []nodeEvent{
+	{name: "rolling restart", outage: restartInTurn, routine: []string{"direct", "TLS"}},
+	{name: "follower loses power", outage: powerLoss, routine: []string{"direct"}},
+	{name: "leader loses power", outage: powerLoss, ofLeader: true, routine: []string{"direct", "TLS"}},
+	{name: "follower freezes", outage: freeze},
+	{name: "leader freezes", outage: freeze, ofLeader: true},
+	{name: "follower is isolated", outage: isolation, routine: []string{"direct", "TLS", "plain"}},
+	{name: "leader is isolated", outage: isolation, ofLeader: true},
+}
+
+// mustSurvive reports whether a contender has enough time to recover, whichever node its load balancer
+// chooses and whenever the health checks run. docs/load-balancers.md states the other cases as limits.
+func (s *testbed) mustSurvive(c *contender, via route, e nodeEvent) bool {
+	// The CLI has less patience than the libraries, and less of the TTL for a renewal.
+	isCLI := strings.HasPrefix(c.agent.Name, "cli")
+	switch {
+	case e.outage == restartInTurn:
+		return true
+	case c.ttl < 20*time.Second:
+		// An election that needs several rounds can take longer than a third of the TTL.
+		return via == viaList && !(isCLI && e.ofLeader)
+	case via == viaNginx:
+		// nginx notices only a failed connection attempt, and its HTTP sample reuses connections.
+		return e.outage == powerLoss && !s.d.PlainAPI
+	case via == viaService && isCLI:
+		return !c.waits && c.ttl >= time.Minute
+	}
+	return true
+}
+
+// TestProductionFailover combines each route with each event, for owners and waiters of every client.
+// No key may have two owners, and no client may crash. Lost locks and queue positions are logged for
+// all combinations, and fail the test for those that [testbed.mustSurvive] selects.
+func TestProductionFailover(t *testing.T) {
+	needIdleMachine(t)
+	needProduction(t)
+	program := programToTest(t)
+	for _, e := range nodeEvents {
+		for _, setup := range setups {
+			if !*allEvents && !slices.Contains(e.routine, setup.name) {
+				continue
+			}
+			t.Run(e.name+"/"+setup.name, func(t *testing.T) {
+				t.Parallel()
+				setup.site.Program = program
+				newTestbedAt(t, setup.site).testFailover(setup.routes, e)
+			})
+		}
+	}
+}
+
+// processors makes parallel tests take turns at starting agents and at failing over. An agent makes
+// the TLS handshakes of many clients at once, and misses their deadlines if it has to wait for a core.
+var processors sync.Mutex
+
+// failoverTime is how long after a failure most clients have reconnected.
+const failoverTime = 7 * time.Second
+
+func (s *testbed) testFailover(routes []route, e nodeEvent) {
+	victim := s.follower
+	if e.ofLeader {
+		victim = s.leader
+	}
+	processors.Lock()
+	started := sync.OnceFunc(processors.Unlock)
+	defer started()
+	var agents []*agent
+	agentsVia := map[route][]*agent{}
+	for _, via := range routes {
+		agentsVia[via] = s.openRoute(via)
+		agents = append(agents, agentsVia[via]...)
+	}
+	var callers, redisOwners []*agent
+	if slices.Contains(routes, viaList) {
+		callers, redisOwners = s.connectedAgents(victim), []*agent{s.redisAgent(s.clients[0])}
+	}
+	checkRedis := s.own(redisOwners)
+	checkWatchers := s.watch(slices.Concat(agentsVia[viaList], agentsVia[viaHAProxy]))
+	started()
+	w := s.startWorkload(agents)
+
+	processors.Lock()
+	time.AfterFunc(failoverTime, processors.Unlock)
+	var checks sync.WaitGroup
+	defer checks.Wait()
+	checks.Go(func() { w.checkExclusion(time.Now().Add(*longTTL + 5*time.Second)) })
+	s.cause(e.outage, victim)
+	if len(callers) > 0 {
+		checks.Go(func() { s.t.Logf("next lock: %v", s.lockAndUnlock(callers, "after")) })
+	}
+	// A healthy event stream can be silent for this long, so its own timeout is even longer.
+	const streamSilence = 30 * time.Second
+	s.wantNoTimeout("next event", checkWatchers(), streamSilence)
+	checks.Wait()
+
+	s.logMarkedDown()
+	checkRedis()
+	w.finish()
+	for _, via := range routes {
+		w.judge(via, e, agentsVia[via])
+	}
+}
+
+// openRoute starts the route's load balancer if necessary, and returns agents of every kind that use it.
+func (s *testbed) openRoute(via route) []*agent {
+	agents := func(servers ...*netns.Host) []*agent {
+		return append(s.agentsOf(s.clients[0], servers...), s.asyncioAgent(s.clients[0], servers...))
+	}
+	switch via {
+	case viaHAProxy:
+		return agents(s.balancer)
+	case viaNginx:
+		s.startNginx()
+		if !s.d.PlainAPI { // that sample also serves the Redis port
+			s.lockAndUnlock([]*agent{s.redisAgentVia(s.clients[0], s.nginx)}, "proxied")
+		}
+		return agents(s.nginx)
+	case viaService:
+		s.startService()
+		return agents(s.service)
+	}
+	return append(agents(s.nodesFrom(s.leader)...), agents(s.nodesFrom(s.follower)...)...)
+}
+
+// cause starts an outage. Except for a rolling restart, the outage lasts until the test ends.
+func (s *testbed) cause(o outage, victim *netns.Host) {
+	switch o {
+	case restartInTurn:
+		// Clients with a list move to the node that restarts next. The pauses add up to more than
+		// the patience of the CLI.
+		for _, node := range s.nodesFrom(victim) {
+			s.must(s.server(node).Terminate())
+			s.must(s.server(node).Start(s.t.Context()))
+			time.Sleep(6 * time.Second)
+		}
+	case powerLoss:
+		s.must(s.powerOff(victim))
+	case freeze:
+		s.server(victim).Pause()
+		s.t.Cleanup(s.server(victim).Kill)
+	case isolation:
+		peers := s.nodesFrom(victim)[1:]
+		s.must(victim.Drop(netns.From(peers[0]), netns.From(peers[1])))
+		for _, peer := range peers {
+			s.must(peer.Drop(netns.From(victim)))
+		}
+	}
+}
+
+var markedDown = regexp.MustCompile(`holdfast/\w+ is DOWN`)
+
+// logMarkedDown shows whether HAProxy has closed the connections of more than the failed node. That is
+// no error, because an election occasionally needs several rounds.
+func (s *testbed) logMarkedDown() {
+	text, err := os.ReadFile(s.haproxy.Log())
+	s.must(err)
+	s.t.Logf("HAProxy reported %q", markedDown.FindAll(text, -1))
+}
+
+// judge logs one row of the table: how many contenders of a route's agents were harmed in each role.
+func (w *workload) judge(via route, e nodeEvent, agents []*agent) {
+	var cells []string
+	for _, r := range roles() {
+		harmed := 0
+		for _, c := range w.contenders {
+			if c.role != r || c.harm == nil || !slices.Contains(agents, c.agent) {
+				continue
+			}
+			harmed++
+			if w.mustSurvive(c, via, e) {
+				w.t.Error(c.harm)
+			} else {
+				w.t.Log("known limit:", c.harm)
+			}
+		}
+		cells = append(cells, fmt.Sprintf("%v %d/%d", r, harmed, len(agents)*contendersPerRole))
+	}
+	w.t.Logf("harmed via %s: %s", via, strings.Join(cells, ", "))
+}
