@@ -83,8 +83,8 @@ func (tx *txn) changeHeld(entries []*entry) error {
 // withRetryPolicy returns the context with which tx commits.
 //
 // After a leader change, the store infers from the state of a key whether a lost attempt has created
-// or deleted it. That works for locks, which their owners delete. But a list is deleted by whoever
-// pops its last element, so a retry could push an element twice or hand it to two clients.
+// or deleted it. That works for locks, which their owners delete. But a list is deleted by any client
+// that pops its last element, so a retry could push an element twice or hand it to two clients.
 func (tx *txn) withRetryPolicy(ctx context.Context) context.Context {
 	policy := storeapi.RetryKeepsNote
 	for _, e := range tx.entries {
