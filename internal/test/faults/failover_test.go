@@ -71,7 +71,7 @@ var nodeEvents = []nodeEvent{
 // mustSurvive reports whether a contender has enough time to recover, whichever node its load balancer
 // chooses and whenever the health checks run. docs/load-balancers.md states the other cases as limits.
 func (s *testbed) mustSurvive(c *contender, via route, e nodeEvent) bool {
-	// The CLI has less patience than the libraries, and less of the TTL for a renewal.
+	// The CLI allows a third of the TTL for a renewal, which is less than the libraries do.
 	isCLI := strings.HasPrefix(c.agent.Name, "cli")
 	switch {
 	case e.outage == restartInTurn:
@@ -83,7 +83,7 @@ func (s *testbed) mustSurvive(c *contender, via route, e nodeEvent) bool {
 		// nginx notices only a failed connection attempt, and its HTTP sample reuses connections.
 		return e.outage == powerLoss && !s.d.PlainAPI
 	case via == viaService && isCLI:
-		return !c.waits && c.ttl >= time.Minute
+		return c.waits || c.ttl >= time.Minute
 	}
 	return true
 }
