@@ -112,6 +112,26 @@ func TestReconnectLeavesWaiterOnItsConnection(t *testing.T) {
 	})
 }
 
+// The old stream closes after the grant, so the lock has to move to the new stream.
+func TestBoundLockThatIsGrantedAfterAReconnectSurvives(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		node, markDown := w.behindBalancer(client.Options{})
+		if _, err := w.store.Lock(t.Context(), holdfast.LockRequest{UID: "other", Keys: holdfast.Keys("x"), Exp: time.Second}); err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(500*time.Millisecond, func() {
+			node.fault.Store(&nodeFault{0, noLeader.err})
+			markDown()
+			if _, err := w.client.Check(t.Context(), []string{"x"}); err != nil {
+				t.Error(err)
+			}
+		})
+		held := w.hold(client.Bind(), client.Exp(time.Hour))
+		time.Sleep(time.Minute)
+		w.wantHeld(held)
+	})
+}
+
 func TestReconnectsDuringAnOutageAreLimited(t *testing.T) {
 	overStreamAndHTTP(t, func(t *testing.T, w *world, plain bool) {
 		node, _ := w.behindBalancer(client.Options{Plain: plain, Patience: -1})

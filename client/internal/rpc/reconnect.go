@@ -51,13 +51,15 @@ func (f *failure) cannotServe() bool {
 	return f.Code == holdfast.CodeUnavailable && f.Cause == nil && !f.permanent || f.timedOut() && !f.othersServed
 }
 
-// reconnect makes later calls use new connections if e is the only server and cannot serve. The
-// arguments describe a failed attempt. Calls in flight finish on their old connections. The result
-// reports whether the attempt's connection has been replaced.
+// reconnect makes later calls use new connections if e cannot serve and the client has one URL. That
+// includes a name with several addresses, because they may all lead to one load balancer. Calls in
+// flight finish on their old connections.
+//
+// The arguments describe a failed attempt. The result reports whether its connection was replaced.
 func (e *endpoint) reconnect(failed *failure, began time.Time) bool {
 	c := e.caller
 	// A forwarding server connects to the leader itself, so a new connection cannot reach another node.
-	if c.forwards || c.ServerCount() > 1 || !failed.cannotServe() {
+	if c.forwards || len(c.servers.hosts) > 1 || !failed.cannotServe() {
 		return false
 	}
 	allowed, stale := e.reconnects.allow(began)
