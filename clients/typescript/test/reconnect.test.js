@@ -1,11 +1,12 @@
 // A client whose only address is a load balancer that leaves connections open.
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { suite, test } from "node:test";
 import { Holdfast } from "holdfast-client";
 import { ReconnectLimit } from "../dist/reconnect.js";
-import { serve, untilWaiting } from "./server.js";
+import { serve, until, untilWaiting } from "./server.js";
 import { useVirtualTime } from "./virtual.js";
 
 const unavailable = { status: 503, error: "unavailable", message: "no leader" };
@@ -40,7 +41,7 @@ async function balancer(t, url) {
     proxy.close();
   });
   const reject = (rejection) => connections.forEach((connection) => (connection.rejection = rejection));
-  return { url: `http://127.0.0.1:${proxy.address().port}`, reject };
+  return { url: `http://127.0.0.1:${proxy.address().port}`, reject, connections };
 }
 
 for (const [name, options] of [["a stream", {}], ["plain HTTP", { headers: { "x-team": "billing" } }]]) {
@@ -75,6 +76,24 @@ for (const [name, options] of [["a stream", {}], ["plain HTTP", { headers: { "x-
     });
   });
 }
+
+test("a replaced stream delivers a cancellation before it closes", async (t) => {
+  const { url } = await serve(t);
+  const proxy = await balancer(t, url);
+  const [holdfast, direct] = [new Holdfast(proxy.url, { patience: 0 }), new Holdfast(url)];
+  const grant = await direct.lock("x", { exp: 120_000 });
+  const stop = new AbortController();
+  const waiter = holdfast.lock("x", { wait: 120_000, signal: stop.signal });
+  await untilWaiting(direct, "x", 1);
+  proxy.reject(unavailable);
+  await assert.rejects(holdfast.check("x"), { code: "unavailable" });
+  stop.abort();
+  await assert.rejects(waiter, { name: "AbortError" });
+  await until(() => proxy.connections[0].client.destroyed, 30_000);
+  await direct.unlock(grant);
+  await direct.lock("x");
+  assert.equal(proxy.connections.length, 1, "the client had to clean up over another connection");
+});
 
 test("reconnects become less frequent during an outage", async (t) => {
   const advance = useVirtualTime(t);
