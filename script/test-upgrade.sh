@@ -38,6 +38,9 @@ for package in holdfast holdfast/client holdfast/fence holdfast/holdfasttest; do
 	fi
 done
 
+# The rolling upgrades do not use every stored field.
+go test -vet=off -run EncodingIsFrozen ./internal/locks/table || status=1
+
 set -- -count=1 -vet=off -v -timeout 30m -args -previous "$previous" -program "$work/holdfast"
 go test ./internal/test/compat "$@" || status=1
 go test ./internal/test/faults -run TestUpgrade "$@" || status=1
