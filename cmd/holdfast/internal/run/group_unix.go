@@ -30,6 +30,8 @@ type group struct {
 	ttin     chan os.Signal      // receives SIGTTIN for this process; nil if it is not caught
 	terminal *os.File            // the controlling terminal, or nil
 	tracker  *tracker            // nil if descendants cannot be tracked
+	started  time.Time           // just before the command started
+	limit    timeLimit
 
 	// mu is held while children are reaped or signaled, so a child cannot be reaped while it is
 	// being signaled. The kernel reuses a child's PID only after the child is reaped. A signal
@@ -55,6 +57,8 @@ func startGroup(path string, args, env []string) (*group, error) {
 		reaped:   make(chan struct{}, 1),
 		ttin:     catchTTIN(),
 		tracker:  newTracker(),
+		started:  time.Now(),
+		limit:    timeLimitOf(args),
 		signaled: map[processID]syscall.Signal{},
 	}
 	childChanged := make(chan os.Signal, 1)

@@ -1,0 +1,39 @@
+//go:build unix
+
+package run
+
+import (
+	"strings"
+	"testing"
+)
+
+func FuzzTimeLimitIgnoresTheArgumentsOfTheJob(f *testing.F) {
+	f.Add("-vk 5 --sig=INT 1.5h")
+	f.Fuzz(func(t *testing.T, args string) {
+		command := strings.Split("timeout "+args, " ")
+		want := timeLimitOf(command)
+		if got := timeLimitOf(append(command, "-p", "7")); want.seconds > 0 && got != want {
+			t.Errorf("%q with more arguments: got %+v, want %+v", command, got, want)
+		}
+	})
+}
+
+func TestTimeLimitIsReadFromTheCommandLine(t *testing.T) {
+	for command, want := range map[string]timeLimit{
+		"timeout 8m su -p app":                         {480, false},
+		"/usr/bin/timeout -- .5 job":                   {0.5, false},
+		"timeout -k 10 -s 9 1.5h job":                  {5400, false},
+		"timeout -k10 -shup 1d job":                    {86400, false},
+		"timeout -vpk 10 20s job":                      {20, true},
+		"timeout --kill-after 10 --signal=hup 20 job":  {20, false},
+		"timeout --foreground --preserve --sig 2 5 sh": {5, true},
+		"timeout 0 job":                                {},
+		"timeout 5ms job":                              {},
+		"timeout -k":                                   {},
+		"sleep 5":                                      {},
+	} {
+		if got := timeLimitOf(strings.Fields(command)); got != want {
+			t.Errorf("%s: got %+v, want %+v", command, got, want)
+		}
+	}
+}
