@@ -16,12 +16,13 @@ const DoneSuffix = "/done"
 // of the owner's uid.
 const runMarker = "once-"
 
-// A run that failed or was skipped starts its note with one of these texts. The user's note, if
-// any, comes after noteSeparator.
+// A failed run, a skipped run or a dismissal starts its note with one of these texts. The user's
+// note, if any, comes after noteSeparator.
 const (
 	failedWithStatus = "failed with status "
 	failedWithError  = "failed with error "
 	skipped          = "skipped (already done)"
+	dismissed        = "failure dismissed"
 	noteSeparator    = ": "
 )
 
@@ -66,6 +67,15 @@ func ErrorNote(errorType, note string) string {
 // SkippedNote returns the note of a run that found its job already done.
 func SkippedNote(note string) string { return withNote(skipped, note) }
 
+// DismissalNote returns the note of a lock that dismisses the earlier failures of its key. The
+// lock's uid must not be a [RunUID], or servers up to ef49bd9a would take the lock for a run.
+func DismissalNote(note string) string { return withNote(dismissed, note) }
+
+// RecordsDismissal reports whether note is a [DismissalNote].
+func RecordsDismissal(note string) bool {
+	return note == dismissed || strings.HasPrefix(note, dismissed+noteSeparator)
+}
+
 func withNote(outcome, note string) string {
 	if note == "" {
 		return outcome
@@ -79,6 +89,9 @@ func parseNote(note string) (outcome holdfast.JobOutcome, failure, userNote stri
 	head, rest, _ := strings.Cut(note, noteSeparator)
 	if head == skipped {
 		return holdfast.JobSkipped, "", rest
+	}
+	if head == dismissed {
+		return holdfast.JobDismissed, "", rest
 	}
 	if status, ok := strings.CutPrefix(head, failedWithStatus); ok && isNumber(status) {
 		return holdfast.JobFailed, "status " + status, rest

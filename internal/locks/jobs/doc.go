@@ -9,4 +9,6 @@
 //
 // The last two conventions do not depend on the uid, so they also cover runs whose uid the user
 // chose. The Python and TypeScript clients implement the same conventions in _once.py and once.ts.
+//
+// An operator dismisses the failures of a run key by briefly locking it with a [DismissalNote].
 package jobs

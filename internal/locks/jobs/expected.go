@@ -98,10 +98,11 @@ func (e *Expectation) judge(lastSuccess, gapEnd, now time.Time) lateness {
 // MarkStale amends a summary from a server that may lack recent runs. Such a server cannot know
 // that a job is late.
 func MarkStale(summary *holdfast.Jobs) {
-	summary.Stale, summary.Late = true, 0
+	summary.Stale, summary.Complete, summary.Late = true, false, 0
 	for i := range summary.Jobs {
 		job := &summary.Jobs[i]
 		job.Uncertain = true
 		job.Late, job.LateUnknown = false, job.Late || job.LateUnknown
 	}
+	Reassess(summary)
 }

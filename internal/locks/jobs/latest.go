@@ -24,7 +24,13 @@ type latest struct {
 
 	// These maps are indexed by run key. resolve removes the keys that have succeeded.
 	running    map[string]*holdfast.PastHold
-	failedKeys map[string]uint64 // the fencing token of the last failure within failureWindow
+	failedKeys map[string]*holdfast.PastHold // the last failure within failureWindow
+
+	dismissal *holdfast.PastHold
+
+	// Summarize sets these fields after resolve.
+	unhealthy      bool
+	unhealthySince time.Time
 }
 
 // keepNewer keeps whichever of two holds has the higher fencing token. It stores a copy of h in
@@ -63,9 +69,28 @@ func (l *latest) add(h *holdfast.PastHold, now time.Time) {
 	keepNewer(&l.run, h)
 	if IsFailure(h.Outcome) && (h.End == "" || now.Sub(h.Until) < failureWindow) {
 		if l.failedKeys == nil {
-			l.failedKeys = make(map[string]uint64)
+			l.failedKeys = make(map[string]*holdfast.PastHold)
 		}
-		l.failedKeys[h.Key] = max(l.failedKeys[h.Key], h.Version)
+		kept := l.failedKeys[h.Key]
+		keepNewer(&kept, h)
+		l.failedKeys[h.Key] = kept
+	}
+}
+
+// dismiss closes the failures that a dismissal follows. All runs must have been added.
+func (l *latest) dismiss(dismissal *holdfast.PastHold) {
+	keepNewer(&l.dismissal, dismissal)
+	if follows(dismissal, l.run) && IsFailure(l.run.Outcome) {
+		l.run.Outcome = holdfast.JobDismissed
+	}
+	if follows(dismissal, l.failed) {
+		l.failed = nil
+	}
+	if follows(dismissal, l.lost) {
+		l.lost = nil
+	}
+	if follows(dismissal, l.failedKeys[dismissal.Key]) {
+		delete(l.failedKeys, dismissal.Key)
 	}
 }
 
@@ -79,20 +104,15 @@ func (l *latest) addLaterMark(mark *holdfast.PastHold) {
 	if run := l.running[key]; run != nil && createdMark(run, mark) {
 		delete(l.running, key)
 	}
-	if isValidMark(mark) && mark.Version > l.failedKeys[key] {
+	if isValidMark(mark) && follows(mark, l.failedKeys[key]) {
 		delete(l.failedKeys, key)
 	}
 }
 
-// unhealthySince returns when the job failed or became late, or zero if it did neither.
-func (l *latest) unhealthySince() time.Time {
-	switch {
-	case IsFailure(l.outcome()):
-		return cmp.Or(l.run.Until, l.run.From)
-	case l.late:
-		return l.due
-	}
-	return time.Time{}
+// mayBeUnhealthy reports whether the job's health must be assessed. It can be called before resolve.
+func (l *latest) mayBeUnhealthy() bool {
+	hasFailed := l.failed != nil || l.lost != nil || len(l.failedKeys) > 0
+	return l.expected != nil || hasFailed && l.outcome() != holdfast.JobSucceeded
 }
 
 // outcome returns the outcome of the job's last run. A run that succeeds locks KEY/done after its
@@ -118,13 +138,7 @@ func (l *latest) summary(gaps Gaps, now time.Time) holdfast.Job {
 	if l.mark != nil {
 		job.LastSuccess = new(l.successfulRun())
 	}
-	failure := l.failed
-	if l.lost != nil && (failure == nil || l.lost.Version > failure.Version) {
-		failure = l.lost
-	}
-	if failure != nil {
-		job.LastFailure = new(runOf(failure, now))
-	}
+	l.describeFailures(&job, now)
 	switch l.outcome() {
 	case holdfast.JobSucceeded:
 		job.Last = *job.LastSuccess
@@ -145,7 +159,34 @@ func (l *latest) summary(gaps Gaps, now time.Time) holdfast.Job {
 	if ended := job.Last.Until; !ended.IsZero() {
 		job.Uncertain = ended.Before(gaps.Missed) || l.expected == nil && ended.Before(gaps.Evicted)
 	}
+	job.Health, _ = assess(&job)
 	return job
+}
+
+// describeFailures sets the LastFailure, FailedRun and LastDismissal fields of job.
+func (l *latest) describeFailures(job *holdfast.Job, now time.Time) {
+	newest := l.failed
+	if isNewer(l.lost, newest) {
+		newest = l.lost
+	}
+	var first *holdfast.PastHold
+	for _, h := range l.failedKeys {
+		if isNewer(h, newest) { // dismissing one key must not hide the failure of another
+			newest = h
+		}
+		if first == nil || h.Key < first.Key {
+			first = h
+		}
+	}
+	if newest != nil {
+		job.LastFailure = new(runOf(newest, now))
+	}
+	if first != nil {
+		job.FailedRun = new(runOf(first, now))
+	}
+	if l.dismissal != nil {
+		job.LastDismissal = new(runOf(l.dismissal, now))
+	}
 }
 
 // successfulRun describes the job's last successful run, which created the KEY/done hold in l.mark.

@@ -37,7 +37,7 @@ type Ledger struct {
 	entries  map[jobID]*entry
 	classes  [classes]list.List // of *entry, least recently active first; without expected jobs
 	gaps     Gaps
-	open     int       // the total length of entry.open
+	open     int       // the sum of entry.recent
 	prunedAt time.Time // when old failures were last removed from all entries
 }
 
@@ -66,6 +66,13 @@ func (l *Ledger) Gaps() Gaps {
 	return l.gaps
 }
 
+// Complete reports whether the ledger has neither missed a run nor had to evict a job.
+func (l *Ledger) Complete() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.gaps.Missed.IsZero() && l.gaps.Evicted.IsZero() && len(l.entries) < MaxKept
+}
+
 // UpdateGaps changes the ledger's gaps atomically.
 func (l *Ledger) UpdateGaps(change func(*Gaps)) {
 	l.mu.Lock()
@@ -73,7 +80,7 @@ func (l *Ledger) UpdateGaps(change func(*Gaps)) {
 	change(&l.gaps)
 }
 
-// Add records a hold that has ended. It ignores holds other than runs and done marks.
+// Add records a hold that has ended. It ignores holds other than runs, dismissals and done marks.
 func (l *Ledger) Add(h holdfast.PastHold) {
 	if !classify(&h) {
 		return
@@ -92,12 +99,12 @@ func (l *Ledger) Add(h holdfast.PastHold) {
 		l.entries[id] = e
 	}
 
-	l.open -= len(e.open)
+	l.open -= e.recent()
 	e.add(&h)
-	if n := len(e.open); n > maxOpenPerJob || n > 0 && id.expected == nil && l.open+n > maxOpen {
-		e.open = slices.Delete(e.open, 0, 1)
+	if n := e.recent(); n > maxOpenPerJob || n > 0 && id.expected == nil && l.open+n > maxOpen {
+		e.dropRecent()
 	}
-	l.open += len(e.open)
+	l.open += e.recent()
 
 	if id.expected == nil {
 		if e.queue != nil {
@@ -123,9 +130,10 @@ func (l *Ledger) prune(now time.Time) {
 		return
 	}
 	l.prunedAt, l.open = now, 0
+	isOld := func(h *holdfast.PastHold) bool { return now.Sub(h.Until) >= failureWindow }
 	for _, e := range l.entries {
-		e.open = slices.DeleteFunc(e.open, func(h *holdfast.PastHold) bool { return now.Sub(h.Until) >= failureWindow })
-		l.open += len(e.open)
+		e.open, e.closers = slices.DeleteFunc(e.open, isOld), slices.DeleteFunc(e.closers, isOld)
+		l.open += e.recent()
 	}
 }
 
@@ -143,7 +151,7 @@ func (l *Ledger) evict() {
 	}
 	e := largest.Remove(largest.Front()).(*entry)
 	delete(l.entries, e.id)
-	l.open -= len(e.open)
+	l.open -= e.recent()
 	if failure := e.unresolved(); failure != nil && failure.Until.After(l.gaps.Evicted) {
 		l.gaps.Evicted = failure.Until
 	}

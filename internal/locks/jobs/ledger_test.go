@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"holdfast"
 )
@@ -20,13 +21,15 @@ func TestLedgerGivesTheSameSummaryAsTheWholeHistory(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		var holds []holdfast.PastHold
 		for v := uint64(1); v < 60; v += 2 {
-			switch key := fmt.Sprintf("%d/%d", random.IntN(2), random.IntN(4)); random.IntN(4) {
+			switch key := fmt.Sprintf("%d/%d", random.IntN(2), random.IntN(4)); random.IntN(5) {
 			case 0:
 				holds = append(holds, failedRun(key, v))
 			case 1:
 				holds = append(holds, ended(key, web1, v, v, holdfast.EndExpired, ""))
 			case 2:
 				holds = append(holds, unlocked(key, web2, v, v, SkippedNote("")))
+			case 4:
+				holds = append(holds, dismissal(key, v))
 			case 3:
 				holds = append(holds, unlocked(key, web1, v, v+1, ""), expiredMark(key, v+1))
 			}
@@ -72,5 +75,18 @@ func TestLedgerLimitsTheFailedKeysOfAJob(t *testing.T) {
 	l.Add(failedRun("other", 48*3600))
 	if l.open != 1 {
 		t.Errorf("two days later, the ledger keeps %d failed keys, want 1", l.open)
+	}
+}
+
+func TestNodeThatMissedCommandsLearnsWhichFailuresAreClosed(t *testing.T) {
+	var behind, peer Ledger
+	for _, l := range []*Ledger{&behind, &peer} {
+		l.Expect(Expected{{Prefix: "r/", MaxAge: 26 * time.Hour}})
+		l.AddAll([]holdfast.PastHold{failedRun("r/1", 1), failedRun("r/2", 2), failedRun("r/3", 3)})
+	}
+	peer.AddAll([]holdfast.PastHold{dismissal("r/1", 4), expiredMark("r/2", 5), dismissal("r/3", 6), expiredMark("r/4", 7), expiredMark("r/5", 8)})
+	peer.Scan()(everyKey.Allows, func(h *holdfast.PastHold) { behind.Add(*h) })
+	if got, want := health(summarizeLedger(&behind, "")), "r succeeded"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

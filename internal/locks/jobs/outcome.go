@@ -18,7 +18,7 @@ func mayBeRun(h *holdfast.PastHold) bool {
 // returns "" if h is not recognized as a run.
 //
 // A successful run records its success by locking a separate key, KEY/done, which ownOutcome does
-// not examine. Only the results JobFailed and JobSkipped are therefore final. With any other
+// not examine. Only the results that the note records are therefore final. With any other
 // result, the run may in fact have succeeded.
 func ownOutcome(h *holdfast.PastHold) (outcome holdfast.JobOutcome, failure string) {
 	if !mayBeRun(h) {
@@ -38,8 +38,8 @@ func ownOutcome(h *holdfast.PastHold) (outcome holdfast.JobOutcome, failure stri
 	return holdfast.JobUnknown, ""
 }
 
-// classify sets h.Outcome and h.Failure with ownOutcome, and reports whether h is a run or a valid
-// done mark.
+// classify sets h.Outcome and h.Failure with ownOutcome, and reports whether h is a run, a dismissal
+// or a valid done mark.
 func classify(h *holdfast.PastHold) bool {
 	h.Outcome, h.Failure = ownOutcome(h)
 	key, isMark := runKey(h.Key)
@@ -129,9 +129,9 @@ func IsFailure(outcome holdfast.JobOutcome) bool {
 	return outcome == holdfast.JobFailed || outcome == holdfast.JobLost
 }
 
-// Concerns reports whether a hold looks like a run or a done mark. It is cheap enough to call for
-// every lock.
+// Concerns reports whether a hold looks like a run, a dismissal or a done mark. It is cheap enough
+// to call for every lock.
 func Concerns(h *holdfast.Hold) bool {
 	return strings.HasSuffix(h.Key, DoneSuffix) || IsRunUID(h.UID) || strings.HasPrefix(h.Note, skipped) ||
-		strings.HasPrefix(h.Note, failedWithStatus) || strings.HasPrefix(h.Note, failedWithError)
+		strings.HasPrefix(h.Note, failedWithStatus) || strings.HasPrefix(h.Note, failedWithError) || RecordsDismissal(h.Note)
 }

@@ -34,31 +34,33 @@ type Source struct {
 const failureWindow = 24 * time.Hour
 
 // Summarize returns a summary of the jobs in source. req must be normalized. The caller must fill
-// in the Since, Partial and AllKeys fields of the result.
+// in the Since, Complete, Partial and AllKeys fields of the result.
 //
 // Summarize scans twice. The first scan keeps no state for a job's earlier successes, however many
-// there are. The second scan reads only a few keys of each job in the result.
+// there are. The second scan reads only a few keys of each job that is in the result or may be
+// unhealthy.
 func Summarize(source Source, req holdfast.JobsRequest, visible Scope, now time.Time) holdfast.Jobs {
 	all := collect(source, req.Prefix, visible, now)
 	result := holdfast.Jobs{Now: now.UTC(), Total: len(all), Jobs: []holdfast.Job{}}
+	var candidates []*latest
 	for _, job := range all {
-		tally(&result, job.outcome(), job.late)
+		if job.mayBeUnhealthy() {
+			candidates = append(candidates, job)
+		}
 	}
-	all = firstJobs(all, req)
-	resolve(source.Scan, all, visible)
-	for _, job := range all {
+	healthy := slices.DeleteFunc(all, (*latest).mayBeUnhealthy)
+	candidates = append(candidates, firstJobs(healthy, req)...)
+	resolve(source.Scan, candidates, visible)
+	for _, job := range candidates {
+		row := job.summary(source.Gaps, now)
+		tally(&result, &row)
+		health, since := assess(&row)
+		job.unhealthy, job.unhealthySince = health != holdfast.HealthOK, since
+	}
+	for _, job := range firstJobs(candidates, req) {
 		result.Jobs = append(result.Jobs, job.summary(source.Gaps, now))
 	}
 	return result
-}
-
-// tally counts a job in summary.Failing or summary.Late, if it belongs there.
-func tally(summary *holdfast.Jobs, outcome holdfast.JobOutcome, late bool) {
-	if IsFailure(outcome) {
-		summary.Failing++
-	} else if late {
-		summary.Late++
-	}
 }
 
 // firstJobs returns the jobs that sort first by [rank] and then in the requested order, up to the
@@ -66,9 +68,9 @@ func tally(summary *holdfast.Jobs, outcome holdfast.JobOutcome, late bool) {
 // keys such as event/ID/handle, every run is a separate job.
 func firstJobs(all []*latest, req holdfast.JobsRequest) []*latest {
 	compare := func(a, b *latest) int {
-		order := cmp.Compare(rank(a.outcome(), a.late), rank(b.outcome(), b.late))
+		order := cmp.Compare(rank(a.outcome(), a.unhealthy), rank(b.outcome(), b.unhealthy))
 		if order == 0 && req.NewestFirst {
-			order = b.unhealthySince().Compare(a.unhealthySince())
+			order = b.unhealthySince.Compare(a.unhealthySince)
 		}
 		return cmp.Or(order, strings.Compare(a.name, b.name))
 	}
@@ -82,19 +84,6 @@ func firstJobs(all []*latest, req holdfast.JobsRequest) []*latest {
 		first = first[:min(len(first), req.Limit)]
 	}
 	return first
-}
-
-// rank orders jobs by how much attention they need.
-func rank(outcome holdfast.JobOutcome, late bool) int {
-	switch {
-	case late || IsFailure(outcome):
-		return 0
-	case outcome == holdfast.JobRunning:
-		return 1
-	case outcome == holdfast.JobUnknown || outcome == holdfast.JobNone:
-		return 2
-	}
-	return 3
 }
 
 // collect performs the first of Summarize's two scans. It returns the jobs under prefix, in no
@@ -117,6 +106,7 @@ func collect(source Source, prefix string, visible Scope, now time.Time) []*late
 		return strings.HasPrefix(run, scanned) && visible.Allows(run) && visible.Allows(key)
 	}
 	lastSuccess := make(map[*Expectation]time.Time)
+	var dismissals []holdfast.PastHold
 	source.Scan(match, func(h *holdfast.PastHold) {
 		if !classify(h) {
 			return
@@ -126,7 +116,11 @@ func collect(source Source, prefix string, visible Scope, now time.Time) []*late
 		if isMark && id.expected != nil && h.From.After(lastSuccess[id.expected]) {
 			lastSuccess[id.expected] = h.From
 		}
-		if strings.HasPrefix(key, prefix) {
+		switch {
+		case !strings.HasPrefix(key, prefix):
+		case h.Outcome == holdfast.JobDismissed:
+			dismissals = append(dismissals, *h)
+		default:
 			jobFor(id).add(h, now)
 		}
 	})
@@ -143,6 +137,11 @@ func collect(source Source, prefix string, visible Scope, now time.Time) []*late
 		selected := strings.HasPrefix(e.Prefix, prefix) || e == enclosing && verdict.late
 		if byID[id] != nil || selected && covered {
 			jobFor(id).lateness = verdict
+		}
+	}
+	for i := range dismissals {
+		if job := byID[source.Expected.jobOf(dismissals[i].Key)]; job != nil {
+			job.dismiss(&dismissals[i])
 		}
 	}
 	return all

@@ -107,3 +107,20 @@ func TestExpectedJobsCountSuccessesThroughOtherServers(t *testing.T) {
 		}
 	}
 }
+
+func TestDismissalReachesEveryServer(t *testing.T) {
+	url := redistest.Start(t).URL()
+	s, other := openOver(t, url), openOver(t, url)
+	record := func(through *Store, uid, note string) {
+		grant, err := through.Lock(t.Context(), holdfast.LockRequest{UID: uid, Keys: holdfast.Keys("report/1"), Exp: time.Hour, Note: note})
+		if err != nil {
+			t.Fatal(err)
+		}
+		unlock(t, through, uid, grant.Tokens[0])
+	}
+	record(s, "web-1/7/once-a", jobs.StatusNote(3, ""))
+	record(other, "laptop/9/b", jobs.DismissalNote(""))
+	lastRun(t, s, "report", holdfast.JobDismissed)
+	record(s, "web-1/8/once-c", jobs.StatusNote(3, ""))
+	lastRun(t, s, "report", holdfast.JobFailed)
+}

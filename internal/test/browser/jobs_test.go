@@ -14,7 +14,7 @@ import (
 )
 
 // jobNames is the expression for the names in the Jobs view, from top to bottom.
-const jobNames = `[...document.querySelectorAll("#job-rows .key")].map((name) => name.textContent).join(" ")`
+const jobNames = `[...document.querySelectorAll("#job-rows th .key")].map((name) => name.textContent).join(" ")`
 
 // jobRow returns the expression for the row of a job.
 func jobRow(name string) string {
@@ -120,11 +120,38 @@ func TestLateJobsAndOlderRunsAreShown(t *testing.T) {
 	p.want(isOnFirstScreen(`document.getElementById("failures")`), "true")
 
 	p.js(`document.getElementById("nav-jobs").click()`)
-	p.wantShown("jobs", "3 jobs, 1 failed or lost, 1 late", "no success in", "import/2 still running", "1 key failed in the last 24 h")
+	p.wantShown("jobs", "3 jobs, 1 failed or lost, 1 late", "no success in", "only runs with --done or once count", "import/2 still running", "1 key failed in the last 24 h")
 	p.wantText(jobRow("audit")+`.querySelector(".outcome").textContent`, "late")
 	p.wantText(jobRow("audit")+`.querySelector("a").hash`, "#view=history&prefix=audit-")
 	p.want(`document.documentElement.scrollWidth <= innerWidth`, "true")
 	p.want(contrast, `""`)
+}
+
+func TestAnotherKeysSuccessDoesNotHideAProblem(t *testing.T) {
+	t.Parallel()
+	s := serve(t)
+	s.store.ExpectJobs(jobs.Expected{
+		{Prefix: "backup/", MaxAge: 26 * time.Hour},
+		{Prefix: "import/", MaxAge: time.Millisecond, Since: time.Now().Add(time.Hour)}, // not due yet
+	})
+	s.lock(runUID("web-4"), "", "import/1")
+	s.finishRun("web-1", "backup/db", "failed with status 3")
+	s.succeedRun("web-2", "backup/files")
+	s.finishRun("web-3", "audit/1", "failed with status 127")
+	s.lock("laptop", jobs.DismissalNote("by root"), "audit/1")()
+	p := s.browse(laptop).waitLive()
+	p.wantShown("nav-jobs", "2 unhealthy")
+	p.wantShown("failures", "failed with status 3 on web-1", "hung: still running on web-4")
+
+	p.js(`document.getElementById("nav-jobs").click()`)
+	p.wantText(jobNames, "backup import audit")
+	p.wantShown("jobs", "3 jobs, 2 unhealthy", "backup/db has not succeeded", "--dismiss KEY")
+	p.wantJob("audit", "dismissed had failed with status 127", "web-3")
+	p.wantText(jobRow("audit")+`.querySelector(".max-age").textContent`, "not set")
+	p.wantText(jobRow("backup")+`.querySelector(".max-age").textContent`, "1 d 2 h")
+	p.want(contrast, `""`)
+	p.js(jobRow("audit") + `.querySelector("a").click()`)
+	p.wantShown("past", "dismissed\nNote: by root", "failed with status 127")
 }
 
 func TestJobsViewFollowsChangesAndFilters(t *testing.T) {

@@ -103,3 +103,26 @@ func TestCheckDoesNotTrustAStaleNode(t *testing.T) {
 		t.Errorf("with a node that is up to date: got %v, want no error", err)
 	}
 }
+
+// healthlessStore reports jobs without their health, as version 1.1 does.
+type healthlessStore struct{ storeapi.Store }
+
+func (s healthlessStore) Jobs(ctx context.Context, req holdfast.JobsRequest, visible storeapi.Scope) (holdfast.Jobs, error) {
+	summary, err := s.Store.Jobs(ctx, req, visible)
+	summary.Unhealthy = 0
+	for i := range summary.Jobs {
+		summary.Jobs[i].Health = ""
+	}
+	return summary, err
+}
+
+func TestOlderServerCanBeCheckedButCannotDismiss(t *testing.T) {
+	server := httptest.NewServer(api.New(healthlessStore{storeWithFailure(t, "report/1")}, api.Options{}))
+	defer server.Close()
+	for want, command := range map[int]*Jobs{exit.Failed: {Check: true, Limit: 10}, exit.Rejected: {Dismiss: "report/1"}} {
+		command.Server = []string{server.URL}
+		if err := command.Run(); err == nil || exit.Status(err) != want {
+			t.Errorf("%+v: got %v, want the status %d", command, err, want)
+		}
+	}
+}

@@ -50,7 +50,7 @@ const ends = { unlocked: "released", expired: "expired", forced: "forced" };
 function lastEventOf(hold) {
   if (!hold.until) return "granted";
   const { outcome } = resultOf(hold);
-  return outcome === "failed" || outcome === "skipped" ? outcome : ends[hold.end] ?? hold.end;
+  return ["failed", "skipped", "dismissed"].includes(outcome) ? outcome : ends[hold.end] ?? hold.end;
 }
 
 /** Begins with what happened before the page was opened, if the server remembers it. */

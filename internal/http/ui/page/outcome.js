@@ -6,8 +6,8 @@
  * @typedef {{ outcome?: string, failure?: string, note?: string }} Result
  */
 
-// A client records a failure or a skip at the start of the note. See internal/locks/jobs/convention.go.
-const recorded = /^(?:failed with (?<status>status \d+)|failed with error (?<error>[^ :]+)|skipped \(already done\))(?:: (?<rest>.*))?$/s;
+// A client records a failure, a skip or a dismissal at the start of the note. See internal/locks/jobs/convention.go.
+const recorded = /^(?:failed with (?<status>status \d+)|failed with error (?<error>[^ :]+)|skipped \(already done\)|failure (?<dismissed>dismissed))(?:: (?<rest>.*))?$/s;
 
 /**
  * Splits the note of a lock that has ended into the recorded outcome and the user's text. The
@@ -19,7 +19,7 @@ export function parseNote(note = "") {
   const groups = recorded.exec(note)?.groups;
   if (!groups) return { note };
   const failure = groups.status ?? groups.error;
-  return { outcome: failure ? "failed" : "skipped", failure, note: groups.rest ?? "" };
+  return { outcome: failure ? "failed" : groups.dismissed ?? "skipped", failure, note: groups.rest ?? "" };
 }
 
 /**

@@ -166,7 +166,7 @@ function trouble(answer) {
   const [item] = entries(answer).slice(0, 1).map(({ kind, of: entry }) => h("li", {}, ...write[kind](entry)));
   const end = item?.querySelector(".end").dataset.end;
   if (end === "forced") item.lastElementChild.append("Before you restart the job, check whether its process is still running without the lock.");
-  return ["", undefined, "unlocked", "upgraded", "succeeded", "skipped"].includes(end) ? [] : [item];
+  return ["", undefined, "unlocked", "upgraded", "succeeded", "skipped", "dismissed"].includes(end) ? [] : [item];
 }
 
 const keyLink = (key) => h("a", { className: "key", translate: false, href: to({ key }) }, h("bdi", {}, visible(key)));
@@ -198,6 +198,7 @@ const write = {
       succeeded: [`ran the job for ${took} and succeeded`],
       failed: [`ran the job for ${took} and failed`, ...failure ? [" with ", h("bdi", { translate: false }, ...spelled(failure))] : []],
       skipped: ["skipped the job: it was already done"],
+      dismissed: ["dismissed the failure"],
       lost: [`lost the lock while running the job: held it for ${took}, ${how}`],
     }[outcome];
     const what = tone(ofRun && outcome !== "running" && end !== "forced" ? outcome : end, ...ofRun ?? [until ? `held it for ${took}, ${how}` : "holds it"]);
