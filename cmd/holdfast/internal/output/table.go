@@ -42,11 +42,6 @@ func (f TableFlags) NewTable(columns ...Column) *Table {
 	}
 }
 
-// NewTable returns a table whose columns are always printed in full.
-func NewTable(headings ...string) *Table {
-	return TableFlags{}.NewTable(lists.Map(headings, func(heading string) Column { return Column{Heading: heading} })...)
-}
-
 // Row adds a row. Cells that contain unprintable characters are quoted. On a terminal, cells with
 // leading or trailing spaces are quoted too.
 func (t *Table) Row(cells ...string) {
