@@ -130,7 +130,7 @@ func IsFailure(outcome holdfast.JobOutcome) bool {
 }
 
 // Concerns reports whether a hold looks like a run, a dismissal or a done mark. It is cheap enough
-// to call for every lock.
+// to run on every lock.
 func Concerns(h *holdfast.Hold) bool {
 	return strings.HasSuffix(h.Key, DoneSuffix) || IsRunUID(h.UID) || strings.HasPrefix(h.Note, skipped) ||
 		strings.HasPrefix(h.Note, failedWithStatus) || strings.HasPrefix(h.Note, failedWithError) || RecordsDismissal(h.Note)

@@ -136,10 +136,10 @@ func (r *historyRow) cells(t *output.Table) []string {
 	if t.Human && state == "held" && stats.RecordsJob(r.Key) {
 		state = "done"
 	}
-	// A skipped run held the key only to find its job already done. The state "held" would
+	// A skipped run or a dismissal held the key without running the job. The state "held" would
 	// suggest that the job ran again.
-	if r.Outcome == holdfast.JobSkipped {
-		state = "skipped"
+	if r.Outcome == holdfast.JobSkipped || r.Outcome == holdfast.JobDismissed {
+		state = string(r.Outcome)
 	}
 	cells := []string{r.Key, state, r.UID, version, from, historyTime(t, r.Until, r.From), waited, string(r.End)}
 	if t.Human {

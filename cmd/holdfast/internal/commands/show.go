@@ -165,6 +165,8 @@ func (r *historyRow) describeEnd() string {
 		return fmt.Sprintf("%s requested it at %s, and gave up at %s", r.UID, localTime(r.From), localTime(r.Until))
 	case r.Outcome == holdfast.JobSkipped:
 		return fmt.Sprintf("%s skipped the job at %s, because it was already done", r.UID, localTime(r.From))
+	case r.Outcome == holdfast.JobDismissed:
+		return fmt.Sprintf("%s dismissed the job's failure at %s: %q", r.UID, localTime(r.From), r.Note)
 	case r.Outcome == holdfast.JobLost && r.End == holdfast.EndExpired:
 		return describeLastOwner(&r.PastHold, localTime) + "; the run is lost: it did not report a result"
 	case r.End == holdfast.EndForced:

@@ -1,0 +1,31 @@
+package commands
+
+import (
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"holdfast"
+)
+
+func TestFailureAndMaximumAgeFitTheTerminal(t *testing.T) {
+	past := time.Now().Add(-48 * time.Hour)
+	failure := holdfast.JobRun{
+		Key: "backup/warehouse/orders/2026-03-02", Outcome: holdfast.JobFailed, Failure: "psycopg.errors.SerializationFailure",
+		Machine: "warehouse-backup-29540280-x7k2p", From: past, Duration: time.Hour,
+	}
+	success := holdfast.JobRun{Outcome: holdfast.JobSucceeded, Until: past}
+	job := holdfast.Job{
+		Name: "backup/warehouse", Health: holdfast.HealthFailedKey, MaxAge: 8 * 24 * time.Hour,
+		Last: success, LastSuccess: &success, FailedKeys: 1, FailedRun: &failure,
+	}
+	for _, width := range []int{80, 120} {
+		row := onTerminalOfWidth(t, width, func() error { return new(Jobs).print([]holdfast.Job{job}) })[1]
+		for _, want := range []string{job.Name, " failed ", "x7k2p", " 8d"} {
+			if !strings.Contains(row, want) || utf8.RuneCountInString(row) > width {
+				t.Errorf("got %q, want at most %d columns that include %q", row, width, want)
+			}
+		}
+	}
+}
