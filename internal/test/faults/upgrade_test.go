@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -94,12 +93,8 @@ func TestUpgradeOnRedisBackend(t *testing.T) {
 
 // previousAgents starts an agent for each Holdfast client of the previous release.
 func (s *testbed) previousAgents(servers ...*netns.Host) []*agent {
-	env := []string{
-		"HOLDFAST_SERVER=" + strings.Join(s.urls(servers...), ","), "HOLDFAST_TOKEN=" + s.tokens["app"],
-		"HOLDFAST_CA=" + s.ca(), "NODE_EXTRA_CA_CERTS=" + s.ca(),
-	}
 	start := func(name string, args ...string) *agent {
-		return s.startAgent(name+"-via-"+servers[0].Name, s.clients[0], env, args...)
+		return s.startAgent(name+"-via-"+servers[0].Name, s.clients[0], s.clientSettings(servers...), args...)
 	}
 	return []*agent{
 		start("go", inPrevious("bin/faults.test"), agentArgument),
