@@ -144,11 +144,11 @@ type Stream struct {
 // an error response.
 func (srv *Server) Upgrade(w http.ResponseWriter, r *http.Request, header http.Header, requestID string) (*Stream, error) {
 	header[headerMaxMessage] = []string{strconv.Itoa(srv.options.MaxMessage)}
-	if srv.options.Requests != nil {
+	switch {
+	case srv.options.Calls.Peer != nil: // followers send neither request IDs nor trace contexts
+		header[headerFields] = []string{wire.PeerField}
+	case srv.options.Requests != nil:
 		header[headerFields] = []string{"request, traceparent"}
-	}
-	if srv.options.Calls.Peer != nil {
-		header.Add(headerFields, wire.PeerField)
 	}
 	var socket *websocket.Conn
 	var err error
