@@ -21,7 +21,7 @@ Examples:
 
 // helpFooter ends the top-level help.
 const helpFooter = `Durations need a unit, as in 500ms, 30s, 5m, 2h or 1d.
-The manual is in the docs directory of the Holdfast source; see also "man holdfast".`
+The manual is in the source's docs directory; see also "man holdfast".`
 
 // helpGroups gives the heading for each group tag, on commands and on flags.
 var helpGroups = slices.Concat(serve.Groups, []kong.Group{
