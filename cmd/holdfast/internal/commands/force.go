@@ -85,7 +85,7 @@ func (c *Force) print(released []holdfast.Released) error {
 	if c.JSON {
 		return output.PrintJSON(wire.AppendReleased(nil, released))
 	}
-	t := output.TableFlags{}.NewTable(output.Column{Heading: "TOKEN"}, uidColumn)
+	t := output.TableFlags{}.NewTable(output.Column{Heading: "RELEASED"}, uidColumn)
 	t.Hint = "" // the command has no --wide flag
 	for _, r := range released {
 		t.Row(settings.Token{Key: r.Key, Version: r.Version}.String(), r.UID)
