@@ -21,10 +21,11 @@ func assess(job *holdfast.Job) (holdfast.JobHealth, time.Time) {
 		return holdfast.HealthLate, job.Due
 	case hung != nil:
 		return holdfast.HealthHung, hung.From.Add(job.MaxAge)
-	case job.MaxAge >= failureWindow && job.FailedKeys > 0:
+	case job.MaxAge >= failureWindow && job.FailedRun != nil:
 		// The next run of a frequent job makes up for a failure. If a daily job has several keys in
-		// one day, they stand for different work.
-		return holdfast.HealthFailedKey, failedAt(cmp.Or(job.FailedRun, &job.Last))
+		// one day, they stand for different work. Servers up to ef49bd9a omit FailedRun, so their
+		// failed keys, which can be neither named nor dismissed, remain a warning.
+		return holdfast.HealthFailedKey, failedAt(job.FailedRun)
 	}
 	return holdfast.HealthOK, time.Time{}
 }
