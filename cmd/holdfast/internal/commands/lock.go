@@ -65,7 +65,6 @@ func (c *Lock) Run() error {
 	if err != nil {
 		return err
 	}
-	c.warnIfCommand(keys)
 	own := c.UID == ""
 	if own {
 		// Unlike in "holdfast run", the uid contains no PID, because the hold outlives this
@@ -73,6 +72,8 @@ func (c *Lock) Run() error {
 		c.UID = settings.NonEmpty(connect.NewUID())
 		fmt.Fprintln(os.Stderr, "uid", c.UID)
 	}
+	// The warning follows the uid, which scripts may read from the first line.
+	c.warnIfCommand(keys)
 	signal.Ignore(syscall.SIGPIPE) // if stdout is closed, keep running and release the keys below
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		req := holdfast.LockRequest{

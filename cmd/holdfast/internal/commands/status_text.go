@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -91,7 +90,7 @@ func (s *status) addNodes(f *output.Fields) {
 	}
 }
 
-// addServers adds one line per server, or a single line if all servers are ready.
+// addServers adds a single line for all servers, or one line per server if none is ready.
 func (s *status) addServers(f *output.Fields) {
 	lines := lists.Map(s.Servers, func(server serverStatus) string {
 		if server.Ready {
@@ -99,7 +98,7 @@ func (s *status) addServers(f *output.Fields) {
 		}
 		return fmt.Sprintf("%s (not ready: %s)", output.Printable(server.Server), output.Printable(server.Problem))
 	})
-	if len(lines) > 0 && !slices.ContainsFunc(s.Servers, func(server serverStatus) bool { return !server.Ready }) {
+	if len(lines) > 0 && s.Ready {
 		lines = []string{strings.Join(lines, ", ")}
 	}
 	for _, line := range lines {
