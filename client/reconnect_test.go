@@ -116,7 +116,7 @@ func TestReconnectLeavesWaiterOnItsConnection(t *testing.T) {
 func TestBoundLockThatIsGrantedAfterAReconnectSurvives(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		node, markDown := w.behindBalancer(client.Options{})
-		if _, err := w.store.Lock(t.Context(), holdfast.LockRequest{UID: "other", Keys: holdfast.Keys("x"), Exp: time.Second}); err != nil {
+		if _, err := w.store.Lock(t.Context(), holdfast.LockRequest{UID: "other", Keys: holdfast.Keys("x"), Exp: 3 * time.Second}); err != nil {
 			t.Fatal(err)
 		}
 		time.AfterFunc(500*time.Millisecond, func() {
@@ -144,6 +144,36 @@ func TestReconnectsDuringAnOutageAreLimited(t *testing.T) {
 		if got := w.network.connections(); got != 7 {
 			t.Errorf("got %d connections in 30 s, want the first and one each after 0, 1, 3, 7, 15 and 23 s", got)
 		}
+	})
+}
+
+// An election can end between a renewal's timeout and its retry.
+func TestLateResponsePreventsReconnect(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		node, _ := w.behindBalancer(client.Options{})
+		held := w.hold(client.Exp(10 * time.Second))
+		node.fault.Store(&nodeFault{delay: 2200 * time.Millisecond})
+		time.Sleep(4 * time.Second)
+		node.fault.Store(nil)
+		time.Sleep(time.Minute)
+		w.wantHeld(held)
+		if got := w.network.connections(); got != 1 {
+			t.Errorf("got %d connections, want 1", got)
+		}
+	})
+}
+
+func TestOwnerReturnsToItsStreamIfHandshakesHang(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		node, markDown := w.behindBalancer(client.Options{})
+		held := w.hold(client.Exp(10 * time.Second))
+		node.fault.Store(&nodeFault{delay: 3 * time.Second})
+		w.network.standStill("one")
+		markDown()
+		time.Sleep(4 * time.Second)
+		node.fault.Store(nil)
+		time.Sleep(time.Minute)
+		w.wantHeld(held)
 	})
 }
 

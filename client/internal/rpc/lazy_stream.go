@@ -30,7 +30,7 @@ type lazyStream struct {
 	endpoint  *endpoint
 	closeIdle bool // close the stream when no call is using it
 
-	current atomic.Pointer[stream] // nil at first and after retire; may be a closed stream
+	current atomic.Pointer[stream] // nil until the first stream is opened; may be a closed stream
 
 	mu        sync.Mutex
 	dialing   *dialAttempt
@@ -56,10 +56,11 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 	server := l.endpoint.url
 	for {
 		s := l.current.Load()
-		if s != nil && (call.isRenewal() || call.isUnlock()) && s.suspect() {
+		usable := s != nil && !s.retired.Load()
+		if usable && (call.isRenewal() || call.isUnlock()) && s.suspect() {
 			return nil, nil, true
 		}
-		if s != nil {
+		if usable {
 			now := s.probeAfterStall()
 			pending, err := s.send(call, now)
 			if err == nil {
@@ -113,9 +114,9 @@ func (l *lazyStream) overflowStream() *lazyStream {
 	return l.overflow
 }
 
-// open opens a stream to replace oldStream, which is closed or nil. If another call has already
-// replaced oldStream, open returns true immediately. It returns false if no stream is available for
-// now, and an error if the server is unreachable.
+// open opens a stream to replace oldStream, which is closed, retired or nil. If another call has
+// already replaced oldStream, open returns true immediately. It returns false if no stream is
+// available for now, and an error if the server is unreachable.
 //
 // If the previous WebSocket upgrade failed, whether open waits for the new upgrade depends on the
 // call:
@@ -186,7 +187,10 @@ func (l *lazyStream) dial(ctx context.Context, o *dialAttempt) {
 	if err == nil {
 		l.retryIn = 0
 		heartbeat := min(wire.HeartbeatInterval, l.endpoint.resendInterval())
-		l.current.Store(newStream(l.endpoint, socket, header, heartbeat, l.closeIdle))
+		old := l.current.Swap(newStream(l.endpoint, socket, header, heartbeat, l.closeIdle))
+		if old != nil {
+			go old.drain()
+		}
 		return
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
@@ -256,14 +260,16 @@ func (l *lazyStream) drain() {
 	}
 }
 
-// retire makes the next call open a new stream. The old stream is drained in the background.
-func (l *lazyStream) retire() {
+// retire makes the next call open a new stream. Until that stream is open, a successful response puts
+// the old one back into use. Such late responses are common at the end of an election, when
+// handshakes can be slow. The began argument is when the failed attempt started.
+func (l *lazyStream) retire(began time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s := l.current.Swap(nil); s != nil {
-		go s.drain()
+	if s := l.current.Load(); s != nil {
+		s.retire(began)
 	}
 	if l.overflow != nil {
-		l.overflow.retire()
+		l.overflow.retire(began)
 	}
 }

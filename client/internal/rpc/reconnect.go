@@ -72,7 +72,7 @@ func (e *endpoint) reconnect(failed *failure, began time.Time) bool {
 		return false // closing the stream would make the server release those holds
 	}
 	if allowed {
-		e.stream.retire()
+		e.stream.retire(began)
 	}
 	return true
 }

@@ -154,6 +154,10 @@ func (s *stream) takeCalls(responses []wire.Response, calls []*pendingCall) ([]*
 		if response.Status < http.StatusInternalServerError {
 			s.served = s.received.Load()
 		}
+		if response.Status == http.StatusOK && s.retired.Load() {
+			s.retired.Store(false)
+			s.reinstated = time.Now()
+		}
 		call := s.pending[response.ID]
 		if call != nil {
 			delete(s.pending, response.ID)
