@@ -131,13 +131,15 @@ func (s *testbed) testFailover(routes []route, e nodeEvent) {
 		agents = append(agents, agentsVia[via]...)
 	}
 	var callers, redisOwners []*agent
+	perRole := len(s.nodes) // a load balancer spreads the contenders over the nodes
 	if slices.Contains(routes, viaList) {
+		perRole = 1
 		callers, redisOwners = s.connectedAgents(victim), []*agent{s.redisAgent(s.clients[0])}
 	}
 	checkRedis := s.own(redisOwners)
 	checkWatchers := s.watch(slices.Concat(agentsVia[viaList], agentsVia[viaHAProxy]))
 	started()
-	w := s.startWorkload(agents)
+	w := s.startWorkload(agents, perRole)
 
 	processors.Lock()
 	time.AfterFunc(failoverTime, processors.Unlock)
@@ -233,7 +235,7 @@ func (w *workload) judge(via route, e nodeEvent, agents []*agent) {
 				w.t.Log("known limit:", c.harm)
 			}
 		}
-		cells = append(cells, fmt.Sprintf("%v %d/%d", r, harmed, len(agents)*contendersPerRole))
+		cells = append(cells, fmt.Sprintf("%v %d/%d", r, harmed, len(agents)*w.perRole))
 	}
 	w.t.Logf("harmed via %s: %s", via, strings.Join(cells, ", "))
 }

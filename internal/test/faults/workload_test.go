@@ -28,10 +28,6 @@ const defaultTTL = 10 * time.Second
 
 func roles() []role { return []role{{ttl: defaultTTL}, {ttl: *longTTL}, {waits: true, ttl: *longTTL}} }
 
-// contendersPerRole is the number of contenders in each role and agent. Whether a failure affects a
-// contender depends on the node that its load balancer chooses, and on when its renewal is due.
-const contendersPerRole = 3
-
 // contender is one job of an agent, with its own key. It makes no other calls, which could help it to
 // notice a failure.
 type contender struct {
@@ -50,16 +46,17 @@ type workload struct {
 	*testbed
 	contenders []*contender
 	rival      *agent
+	perRole    int // the number of contenders in each role and agent
 }
 
-// startWorkload starts contenders of all roles in the agents.
-func (s *testbed) startWorkload(agents []*agent) *workload {
-	w := &workload{testbed: s}
+// startWorkload starts perRole contenders of each role in each agent.
+func (s *testbed) startWorkload(agents []*agent, perRole int) *workload {
+	w := &workload{testbed: s, perRole: perRole}
 	w.rival = s.startAgent("rival", s.clients[2], s.clientSettings(s.nodesFrom(s.survivor)...), os.Args[0], agentArgument)
 	var starts sync.WaitGroup
 	for _, a := range agents {
 		for _, r := range roles() {
-			for i := range contendersPerRole {
+			for i := range perRole {
 				c := &contender{role: r, agent: a, key: a.key(fmt.Sprintf("%v/%d", r, i))}
 				if c.waits {
 					c.unblock = s.operatorLock(c.key, "first")
