@@ -28,8 +28,8 @@ func TestJobs(t *testing.T) {
 	const failed = `{"key":"zip","outcome":"failed","failure":"status 3","uid":"web-2/8/once-b","machine":"web-2","version":#,` +
 		`"note":"<b>","from":"T","until":"T","duration":#}`
 	response.WantBody(`{"since":"T","now":"T","all_keys":true,"total":2,"failing":1,"jobs":[` +
-		`{"name":"zip","last":` + failed + `,"last_failure":` + failed + `,"failed_keys":1},` +
-		`{"name":"report","last":` + succeeded + `,"last_success":` + succeeded + `}]}`)
+		`{"name":"zip","last":` + failed + `,"last_failure":` + failed + `,"failed_keys":1,"failed_run":` + failed + `,"health":"failed"},` +
+		`{"name":"report","last":` + succeeded + `,"last_success":` + succeeded + `,"health":"ok"}],"unhealthy":1}`)
 
 	for key, want := range map[string]string{"report/1": "succeeded,", "zip": "failed,status 3", "deploy": ",", "report/1/done": ","} {
 		h := historyOf(t, s.Do("GET", "/history?key="+key, "")).Holds[0]
