@@ -25,7 +25,7 @@ var panels = []struct {
 	value                 func(*measurements) float64
 }{
 	{"Lock latency at 200 pairs/s", "median, lower is better", " ms", func(m *measurements) float64 { return median(m.Loads.at(lowRate).p50) }},
-	{"Maximum throughput", "pairs/s, higher is better", "", func(m *measurements) float64 { return median(m.Loads.at(unlimited).perSecond) }},
+	{"Throughput of one client", "pairs/s, higher is better", "", func(m *measurements) float64 { return median(m.Loads.at(unlimited).perSecond) }},
 	{"Leader loses power", "longest pause, lower is better", " s", func(m *measurements) float64 { return slices.Max(m.pauses()) }},
 }
 
