@@ -40,11 +40,11 @@ To fit the terminal, the list shortens long values and omits columns; see --wide
 STATE then also shows if a job failed, or a lock expired or was force-released.
 
 If stdout is not a terminal, columns are separated by tabs, and times are in
-RFC 3339 format. The columns are then: key, state ("held", "skipped", "waited",
-"waits" or "deadlock"), uid, fencing token, start time, end time, time in the
-queue, how the entry ended, who force-released the lock, reason for the forced
-release, note, and TTL (only if the lock expired). A final column contains
-"inexact" if the times come from different clocks.
+RFC 3339 format. The columns are then: key, state ("held", "skipped",
+"dismissed", "waited", "waits" or "deadlock"), uid, fencing token, start time,
+end time, time in the queue, how the entry ended, who force-released the lock,
+reason for the forced release, note, and TTL (only if the lock expired). A final
+column contains "inexact" if the times come from different clocks.
 
 Examples:
 
