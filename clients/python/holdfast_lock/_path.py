@@ -27,7 +27,7 @@ class Path:
 
     def __init__(self, root: str, *paths: str | os.PathLike[str]) -> None:
         if not root:
-            raise ValueError("path: the root key must not be empty")
+            raise ValueError("path: the key of the root must not be empty")
         if not paths:
             raise ValueError("path: at least one path is needed")
         cleaned = dict.fromkeys(map(_clean, paths))
@@ -65,7 +65,7 @@ def _clean(path: str | os.PathLike[str]) -> str:
     the empty string."""
     text = path if isinstance(path, str) else PurePath(path).as_posix()
     if not text:
-        raise ValueError('path: must not be empty; use "." for the whole tree')
+        raise ValueError('path: must not be empty; "." is the whole tree')
     if text.startswith("/"):
         raise ValueError(f'path: "{text}" must be relative to the root')
     parts: list[str] = []
@@ -78,9 +78,9 @@ def _clean(path: str | os.PathLike[str]) -> str:
             if not wildcard:
                 parts.append(part)
         elif wildcard:
-            raise ValueError(f'path: "{text}" must not have ".." after a *')
+            raise ValueError(f'path: "{text}" has ".." after a *')
         elif not parts:
-            raise ValueError(f'path: "{text}" is outside the root')
+            raise ValueError(f'path: "{text}" leaves the root')
         else:
             parts.pop()
     return "/".join(parts)

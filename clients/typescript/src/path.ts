@@ -19,7 +19,7 @@ export class Path {
    * directory before it, and `.` for the whole tree. To rename a file, lock both names.
    */
   constructor(root: string, ...paths: readonly string[]) {
-    if (root === "") throw invalid("the root key must not be empty");
+    if (root === "") throw invalid("the key of the root must not be empty");
     if (paths.length === 0) throw invalid("at least one path is needed");
     const cleaned = new Set(paths.map(clean));
     this.#paths = [...cleaned].filter((path) => !directoriesAbove(path).some((directory) => cleaned.has(directory)));
@@ -47,15 +47,15 @@ export class Path {
 
 /** Returns a path without empty parts, `.` and `..`, up to the first part with a `*`. The root is the empty path. */
 function clean(path: string): string {
-  if (path === "") throw invalid('must not be empty; use "." to lock the whole tree');
+  if (path === "") throw invalid('must not be empty; "." is the whole tree');
   if (path.startsWith("/")) throw invalid(`${JSON.stringify(path)} must be relative to the root`);
   const parts: string[] = [];
   let wildcard = false;
   for (const part of path.split("/")) {
     if (part === "" || part === ".") continue;
     if (part === "..") {
-      if (wildcard) throw invalid(`${JSON.stringify(path)} must not contain ".." after a *`);
-      if (parts.pop() === undefined) throw invalid(`${JSON.stringify(path)} is outside the root`);
+      if (wildcard) throw invalid(`${JSON.stringify(path)} has ".." after a *`);
+      if (parts.pop() === undefined) throw invalid(`${JSON.stringify(path)} leaves the root`);
       continue;
     }
     wildcard ||= part.includes("*");
