@@ -100,7 +100,7 @@ class FenceCase:
             with contextlib.ExitStack() as stack:
                 if not passes:
                     stack.enter_context(
-                        self.assertRaisesRegex(fence.Stale, "17 is older")
+                        self.assertRaisesRegex(fence.Stale, "17 is stale")
                     )
                 with fence.transaction(self.db, token(version)) as cursor:
                     self.put(cursor, version)
@@ -325,7 +325,7 @@ class PostgresCase(FenceCase):
     def test_connection_that_ends_during_the_commit_leaves_a_doubt(self):
         with Cutter(postgres()) as cutter:
             db = self.connect(cutter.directory)
-            with self.assertRaisesRegex(fence.OutcomeUnknown, "or not"):
+            with self.assertRaisesRegex(fence.OutcomeUnknown, "or may not"):
                 with fence.transaction(db, token(18)) as cursor:
                     self.put(cursor, 1)
             eventually(self.version)  # it was written
