@@ -105,7 +105,8 @@ func TestReconnectLeavesWaiterOnItsConnection(t *testing.T) {
 			}
 		})
 		w.waitBehind(20 * time.Second)
-		time.Sleep(time.Second)
+		// The in-memory connection has no buffer, so a pong can block the close frame for a second.
+		time.Sleep(2 * time.Second)
 		if open := w.network.open(); open != 1 {
 			t.Errorf("%d connections are open after the wait, want 1", open)
 		}

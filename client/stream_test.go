@@ -570,3 +570,18 @@ func TestCloseDoesNotEndPendingCalls(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestStreamClosesIfItsCloseFrameIsBlocked(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		if _, err := w.client.Check(t.Context(), []string{"x"}); err != nil {
+			t.Fatal(err)
+		}
+		release := w.network.hold()
+		defer release()
+		go w.client.Close()
+		time.Sleep(2 * time.Second)
+		if open := w.network.open(); open != 0 {
+			t.Errorf("%d connections are open 2 s after Close, want 0", open)
+		}
+	})
+}
