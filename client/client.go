@@ -41,7 +41,8 @@ type Options struct {
 
 	// Transport sends the requests. If it is nil, the client creates its own HTTP/1.1 transport. A
 	// custom transport should not limit the connections per server: without a stream, each waiting
-	// lock request occupies a connection, and renewals need additional ones.
+	// lock request occupies a connection, and renewals need additional ones. A client with one URL
+	// closes the transport's idle connections when its server is unavailable.
 	Transport http.RoundTripper
 
 	// NoProxy makes the client ignore HTTP_PROXY and HTTPS_PROXY. It has no effect if Transport is

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"holdfast/client"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/platform/timing"
+	"holdfast/internal/test/memnet"
 )
 
 // faultyNode is a node whose new calls can be delayed or rejected.
@@ -176,6 +178,37 @@ func TestOwnerReturnsToItsStreamIfHandshakesHang(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.wantHeld(held)
 	})
+}
+
+// A load balancer that is draining or full still serves its existing connections.
+func TestClientUsesItsOldStreamIfItGetsNoNewOne(t *testing.T) {
+	for name, breakNewConnections := range map[string]func(w *world){
+		"refused": func(w *world) { delete(w.network.listeners, "one:80") },
+		"hanging": func(w *world) { w.network.standStill("one") },
+		"rejected": func(w *world) {
+			l := memnet.Listen("one")
+			w.network.listeners["one:80"] = l
+			proxy := &http.Server{Handler: http.HandlerFunc(func(response http.ResponseWriter, _ *http.Request) {
+				response.WriteHeader(http.StatusServiceUnavailable)
+			})}
+			go proxy.Serve(l)
+			w.t.Cleanup(func() { proxy.Close() })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, w *world) {
+				breakNewConnections(w)
+				node, markDown := w.behindBalancer(client.Options{})
+				held := w.hold(client.Exp(10 * time.Second))
+				node.fault.Store(&nodeFault{0, noLeader.err})
+				markDown()
+				time.Sleep(4 * time.Second)
+				node.fault.Store(nil)
+				time.Sleep(time.Minute)
+				w.wantHeld(held)
+			})
+		})
+	}
 }
 
 func TestClientKeepsItsStream(t *testing.T) {

@@ -54,9 +54,10 @@ type dialAttempt struct {
 // request instead.
 func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *failure, noStream bool) {
 	server := l.endpoint.url
+	useRetired := false
 	for {
 		s := l.current.Load()
-		usable := s != nil && !s.retired.Load()
+		usable := s != nil && (useRetired || !s.retired.Load())
 		if usable && (call.isRenewal() || call.isUnlock()) && s.suspect() {
 			return nil, nil, true
 		}
@@ -86,6 +87,12 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 			}
 		}
 		opened, err := l.open(ctx, s, call)
+		if !opened && !usable && s != nil && s.responsive() && ctx.Err() == nil {
+			// The retired stream has no replacement. A load balancer that is draining or full
+			// accepts no new connections, but still serves the existing ones.
+			useRetired = true
+			continue
+		}
 		if rejection, ok := errors.AsType[*holdfast.Error](err); ok { // the server is busy or belongs to another service
 			if rejection.Busy && (call.isRenewal() || call.isUnlock()) {
 				return nil, nil, true // a busy server still accepts renewals and unlocks over HTTP

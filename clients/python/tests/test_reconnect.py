@@ -40,6 +40,35 @@ class OneAddressTest(TestCase):
             extend_soon(held.uid)
             eventually(lambda: held._lease.extended > granted)
 
+    def drain(self, kind, method, reject):
+        """Rejects the next call of `method`, and all later connections."""
+        original = getattr(kind, method)
+
+        def call(connection, *arguments):
+            if self.proxy.refuses:
+                return original(connection, *arguments)
+            self.proxy.refuses = True
+            return reject()
+
+        return mock.patch.object(kind, method, call)
+
+    def test_keeper_uses_its_old_stream_if_it_gets_no_new_one(self):
+        with (
+            self.drain(_sockets.Link, "ask_all", lambda: [NO_LEADER]),
+            Client(self.proxy.url).hold("draining", exp=15) as held,
+        ):
+            granted = held._lease.extended
+            extend_soon(held.uid)
+            eventually(lambda: held._lease.extended > granted)
+            self.proxy.refuses = False
+
+    def test_event_loop_uses_its_old_stream_if_it_gets_no_new_one(self):
+        reject = mock.AsyncMock(return_value=NO_LEADER)
+        with self.drain(_loops.Channel, "ask", reject):
+            locks = AsyncClient(self.proxy.url)
+            self.assertFalse(asyncio.run(locks.check("free")))
+        self.assertEqual(self.proxy.accepted, 2)
+
     def test_thread_leaves_a_node_that_cannot_serve(self):
         with self.isolate(_sockets.Link, "ask", lambda: NO_LEADER):
             self.assertFalse(Client(self.proxy.url).check("free"))

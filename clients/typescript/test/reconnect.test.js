@@ -41,7 +41,7 @@ async function balancer(t, url) {
     proxy.close();
   });
   const reject = (rejection) => connections.forEach((connection) => (connection.rejection = rejection));
-  return { url: `http://127.0.0.1:${proxy.address().port}`, reject, connections };
+  return { url: `http://127.0.0.1:${proxy.address().port}`, reject, connections, drain: () => proxy.close() };
 }
 
 for (const [name, options] of [["a stream", {}], ["plain HTTP", { headers: { "x-team": "billing" } }]]) {
@@ -93,6 +93,24 @@ test("a replaced stream delivers a cancellation before it closes", async (t) => 
   await direct.unlock(grant);
   await direct.lock("x");
   assert.equal(proxy.connections.length, 1, "the client had to clean up over another connection");
+});
+
+test("an owner keeps its old stream until it has a new one", async (t) => {
+  const { url } = await serve(t);
+  const [draining, healthy] = [await balancer(t, url), await balancer(t, url)];
+  const owners = [];
+  for (const proxy of [draining, healthy]) {
+    const holdfast = new Holdfast(proxy.url, { patience: 0 });
+    owners.push({ holdfast, hold: await holdfast.hold(proxy.url, { exp: 120_000 }) });
+    proxy.reject(unavailable);
+    await assert.rejects(holdfast.check("x"), { code: "unavailable" });
+    proxy.reject(undefined);
+  }
+  draining.drain();
+  await owners[1].holdfast.check("x");
+  await until(() => healthy.connections[0].client.destroyed, 30_000);
+  assert.equal(await owners[0].holdfast.check(draining.url), true);
+  for (const { hold } of owners) await hold.unlock();
 });
 
 test("reconnects become less frequent during an outage", async (t) => {
