@@ -71,7 +71,8 @@ type Store interface {
 
 	// Announce broadcasts message to all other servers of the service. It returns when all have
 	// responded or ctx is done, and reports whether a handler on any of them returned true. An
-	// unreachable server still receives the message if it becomes reachable within a minute.
+	// unreachable server still receives the message if it becomes reachable within a minute, unless
+	// ctx has the policy [NoRetry].
 	Announce(ctx context.Context, message []byte) bool
 
 	// OnAnnouncement registers a handler for messages from other servers. Every handler receives

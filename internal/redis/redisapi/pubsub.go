@@ -146,12 +146,13 @@ func (b *broker) send() {
 		// text] pairs. All other announcements between servers are JSON objects, so a receiver can
 		// tell them apart.
 		var bundle [][2][]byte
-		size := 0
+		size, onlyPriorities := 0, true
 		for len(b.outgoing) > 0 && size < maxBundle {
 			m := b.outgoing[0]
 			b.outgoing = b.outgoing[1:]
 			bundle = append(bundle, [2][]byte{[]byte(m.channel), []byte(m.text)})
 			size += len(m.channel) + len(m.text)
+			onlyPriorities = onlyPriorities && strings.HasPrefix(m.channel, priorityChannel)
 		}
 		if len(bundle) == 0 {
 			b.outgoing, b.sending = nil, false
@@ -164,6 +165,9 @@ func (b *broker) send() {
 			panic(err) // byte slices always marshal
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), bundleTimeout)
+		if onlyPriorities { // they are frequent, and useless when they arrive late
+			ctx = storeapi.WithRetryPolicy(ctx, storeapi.NoRetry)
+		}
 		b.service.Announce(ctx, text)
 		cancel()
 	}

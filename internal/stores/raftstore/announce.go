@@ -45,6 +45,10 @@ func (s *Store) Announce(ctx context.Context, message []byte) bool {
 	if s.peers == nil {
 		return false
 	}
+	timeout := announceTimeout
+	if storeapi.RetryPolicyOf(ctx) == storeapi.NoRetry {
+		timeout = announceRetryInterval / 2
+	}
 	nodes := s.otherNodes()
 	results := make(chan bool, len(nodes))
 	sent := 0
@@ -57,7 +61,7 @@ func (s *Store) Announce(ctx context.Context, message []byte) bool {
 		sent++
 		go func() {
 			defer func() { <-s.announcer.inFlight }()
-			results <- s.announceTo(node, message)
+			results <- s.announceTo(node, message, timeout)
 		}()
 	}
 	handled := false
@@ -72,10 +76,10 @@ func (s *Store) Announce(ctx context.Context, message []byte) bool {
 	return handled
 }
 
-// announceTo sends message to node, retrying for up to announceTimeout until the node responds. It
+// announceTo sends message to node, retrying for up to timeout until the node responds. It
 // reports whether the node's announcement handler returned true.
-func (s *Store) announceTo(node *nodeClient, message []byte) bool {
-	ctx, cancel := context.WithTimeout(node.closing, announceTimeout)
+func (s *Store) announceTo(node *nodeClient, message []byte, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(node.closing, timeout)
 	defer cancel()
 	for {
 		body, status, err := node.post(ctx, announcePath, json.RawMessage(message))

@@ -32,7 +32,7 @@ func TestBurstOfAnnouncementsStartsFewHandshakes(t *testing.T) {
 		node := newNodeClient(dialing(network), "b@there:1", maxAnnouncementDials)
 		var senders sync.WaitGroup
 		for range 100 {
-			senders.Go(func() { new(Store).announceTo(node, []byte(`"text"`)) })
+			senders.Go(func() { new(Store).announceTo(node, []byte(`"text"`), announceTimeout) })
 		}
 		synctest.Wait()
 		if got := network.dials.Load(); got != maxAnnouncementDials {

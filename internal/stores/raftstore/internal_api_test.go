@@ -30,6 +30,21 @@ func TestAnnouncementIsRepeatedUntilNodeAnswers(t *testing.T) {
 	})
 }
 
+func TestAnnouncementWithoutRetryDoesNotWaitForANodeThatIsDown(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		w := newWorld(t, 1, 3, false)
+		leader := w.leader()
+		back := takeDown(w.nodes[(leader.index+1)%3])
+		began := time.Now()
+		leader.running().Announce(storeapi.WithRetryPolicy(context.Background(), storeapi.NoRetry), []byte(`"text"`))
+		if took := time.Since(began); took >= announceRetryInterval {
+			t.Errorf("the delivery ended after %v, want less than %v", took, announceRetryInterval)
+		}
+		back()
+		w.end()
+	})
+}
+
 // A follower continues a release after its client has disconnected. The leader must not release holds that the owner has extended
 // since.
 func TestFollowerContinuesRelease(t *testing.T) {
