@@ -138,19 +138,6 @@ func (g *Guard) IsFirst() bool {
 	return g.manager.isFirst(g)
 }
 
-// Blocker returns a guard that g is waiting for and that is first in one of its queues, or nil if
-// there is none. The result changes when that queue advances. g must not have been released.
-func (g *Guard) Blocker() *Guard {
-	g.manager.mu.Lock()
-	defer g.manager.mu.Unlock()
-	for _, name := range g.names {
-		if first := g.manager.queues[name][0]; first != g {
-			return first
-		}
-	}
-	return nil
-}
-
 // HasSuccessor reports whether another guard is queued behind g. g may be nil.
 func (g *Guard) HasSuccessor() bool {
 	if g == nil {

@@ -153,3 +153,27 @@ func TestPriorityDelaysOnlyChangesOfItsKey(t *testing.T) {
 		})
 	}
 }
+
+// The last command of each queue would wait for at least 10 s.
+func TestOnlyWritersExtendTheWaitForABusyKey(t *testing.T) {
+	for command, wantLong := range map[string]bool{"INCR busy": true, "EVAL return(redis.call('exists',KEYS[1])) 1 busy": false} {
+		bubble.Test(t, func(t *testing.T) {
+			var stores []*distantStore
+			server := New(&distantStore{Store: newMemory(t), latency: 100 * time.Millisecond, all: &stores}, Options{})
+			runCommand(newSession(server, 1, &net.TCPAddr{}, ""), "SET busy 0 EX 600")
+			began := time.Now()
+			var clients sync.WaitGroup
+			for range 100 {
+				clients.Go(func() {
+					if result := runCommand(newSession(server, 1, &net.TCPAddr{}, ""), command); outcomeOf(result) != outcomeOK {
+						t.Errorf("%s: got %v, want a number", command, result)
+					}
+				})
+			}
+			clients.Wait()
+			if took := time.Since(began); (took > 2*latchTimeout) != wantLong {
+				t.Errorf("%s: the queue took %v; want more than %v: %v", command, took, 2*latchTimeout, wantLong)
+			}
+		})
+	}
+}

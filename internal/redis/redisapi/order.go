@@ -35,12 +35,12 @@ import (
 // valid.
 
 const (
-	// latchTimeout limits how long a command waits for a latch whose queue does not advance.
+	// latchTimeout limits how long a command waits for a latch while its keys do not change.
 	latchTimeout = 3 * time.Second
 	// latchStep is the unit in which that wait is counted. A stall of the whole process uses up only
 	// one step, so the commands keep their order afterwards.
 	latchStep = 100 * time.Millisecond
-	// latchCredit is the waiting time that is forgiven when the queue advances. It is well below the
+	// latchCredit is the waiting time that is forgiven when a key changes. It is well below the
 	// stores' timeouts, so that commands do not wait in line to fail during an outage.
 	latchCredit = 500 * time.Millisecond
 )
@@ -85,6 +85,8 @@ type order struct {
 	// lock increments the counters of its keys once it has their latches. The yield method compares
 	// the counters before and after its wait.
 	begun [1 << 10]atomic.Uint32
+	// The writes array counts the attempts to commit a new value, by hashed key; see ticket.acquire.
+	writes [1 << 10]atomic.Uint32
 }
 
 // ticket tracks one command's place in the order in which the commands on the same keys run.
@@ -145,6 +147,25 @@ func (t *ticket) activity() (sum uint32) {
 	return sum
 }
 
+func (o *order) writeCounter(name latch.Name) *atomic.Uint32 {
+	return &o.writes[name%latch.Name(len(o.writes))]
+}
+
+// countWrite signals that this command is about to commit a new value for one of its keys.
+func (t *ticket) countWrite() {
+	for _, name := range t.names {
+		t.order.writeCounter(name).Add(1)
+	}
+}
+
+// writes returns a number that changes whenever a command on this command's keys calls countWrite.
+func (t *ticket) writes() (sum uint32) {
+	for _, name := range t.names {
+		sum += t.order.writeCounter(name).Load()
+	}
+	return sum
+}
+
 // enqueue queues the command for its latches, if it needs them.
 func (t *ticket) enqueue() {
 	if t.changes || t.order.latches.InUse(t.names...) {
@@ -167,21 +188,22 @@ func (t *ticket) await(ctx context.Context) {
 
 // acquire waits for g, which is t.guard or t.rank, until latchTimeout has passed or ctx is done.
 //
-// The wait continues while the queue of t.guard advances. If the commands in a long queue gave up,
-// they would all run concurrently and make each other's commits fail. That exception does not apply
-// to t.rank, where later commands can keep moving ahead of this one.
+// The wait for t.guard continues while the commands ahead of it write. If the writers in a long queue
+// gave up, they would all run concurrently and make each other's commits fail. Scripts that only poll
+// a held lock do not extend the wait, because they could delay its renewal until it has expired. Nor
+// is the wait for t.rank extended, where later commands can keep moving ahead of this one.
 func (t *ticket) acquire(ctx context.Context, g *latch.Guard) {
-	var previous *latch.Guard
+	previous := t.writes()
 	for waited := time.Duration(0); waited < latchTimeout; {
 		if g.Acquire(ctx, latchStep) != latch.ErrTimeout {
 			return
 		}
-		blocker := g.Blocker()
-		if g == t.guard && blocker != previous {
+		writes := t.writes()
+		if g == t.guard && writes != previous {
 			waited = max(0, waited-latchCredit)
 		}
 		waited += latchStep
-		previous = blocker
+		previous = writes
 	}
 	if !t.timedOut {
 		t.timedOut = true
