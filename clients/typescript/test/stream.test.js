@@ -171,6 +171,22 @@ suite("the stream", { timeout: 240_000 }, () => {
     });
   }
 
+  // A follower sends this response if the leader's grant reaches it too late.
+  test("an aborted request is released if the server reports an unknown outcome", async (t) => {
+    const { url } = await serve(t);
+    const stop = new AbortController();
+    const change = (data) => {
+      if (stop.signal.aborted || !data.includes('"tokens"')) return data;
+      stop.abort();
+      const { id } = JSON.parse(data.subarray(data.indexOf('{"')));
+      const response = JSON.stringify({ id, status: 499, error: "cancelled", message: "withdrawn", outcome: "unknown" });
+      return Buffer.from([text, response.length, ...Buffer.from(response)]);
+    };
+    const holdfast = new Holdfast((await serveLine(t, url, { change })).url);
+    await assert.rejects(holdfast.lock("x", { exp: 600_000, signal: stop.signal }), { name: "AbortError" });
+    await until(async () => !(await holdfast.check("x")));
+  });
+
   test("a hold is extended soon when its stream breaks, and a request that waits goes on", async (t) => {
     const { url } = await serve(t);
     const line = await serveLine(t, url);
