@@ -138,7 +138,7 @@ func (w *waitReporter) findBlocker(ctx context.Context) (holdfast.Blocker, strin
 	var fallback holdfast.Blocker
 	var fallbackText string
 	for _, ask := range w.asks {
-		lock, err := lookUp(ctx, locks, ask.Key)
+		lock, err := w.lookUp(ctx, locks, ask.Key)
 		if isOutage(err) && ctx.Err() == nil && time.Since(w.began) >= outageAfter {
 			return holdfast.Blocker{UID: "no server"}, "waiting for a server: " + connect.Message(err)
 		}
@@ -162,11 +162,18 @@ func (w *waitReporter) findBlocker(ctx context.Context) (holdfast.Blocker, strin
 
 // lookUp returns the holders and waiters of key. A server rejects a caller without the "list"
 // permission even during an outage, so lookUp then uses a check to detect the outage.
-func lookUp(ctx context.Context, locks *client.Client, key string) (holdfast.Lock, error) {
+//
+// If that check finds the key free, the request is probably about to be retried after an outage. It
+// could also be behind other waiters, so lookUp reports an empty queue only until outageAfter.
+func (w *waitReporter) lookUp(ctx context.Context, locks *client.Client, key string) (holdfast.Lock, error) {
 	lock, err := locks.GetLimited(ctx, key, maxAhead)
 	if holdfast.ErrorCode(err) == holdfast.CodeForbidden {
-		if _, outage := locks.Check(ctx, []string{key}); isOutage(outage) {
-			return lock, outage
+		held, checkErr := locks.Check(ctx, []string{key})
+		if isOutage(checkErr) {
+			return lock, checkErr
+		}
+		if checkErr == nil && !held && time.Since(w.began) < outageAfter {
+			return holdfast.Lock{}, nil
 		}
 	}
 	return lock, err

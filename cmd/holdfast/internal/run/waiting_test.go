@@ -4,6 +4,9 @@ package run
 
 import (
 	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +14,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/client"
 	"holdfast/internal/test/bubble"
 )
 
@@ -36,5 +40,28 @@ func TestLongWaitIsReportedAgain(t *testing.T) {
 	}
 	if lines := strings.Count(string(text), "holdfast: waiting for anna\n"); lines < 60 || lines > 120 {
 		t.Errorf("%d lines in 10 hours, want one every 5 to 10 minutes", lines)
+	}
+}
+
+// Cron would mail the message after every restart of the server.
+func TestShortWaitForAFreeKeyIsNotReportedWithoutListPermission(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if r.URL.Path == "/check" {
+			io.WriteString(w, `{"locked":false}`)
+			return
+		}
+		w.WriteHeader(http.StatusForbidden)
+		io.WriteString(w, `{"error":"forbidden","message":"no permission"}`)
+	}))
+	defer server.Close()
+	for waited, want := range map[time.Duration]bool{0: false, outageAfter: true} {
+		w := waitReporter{
+			client: func() (*client.Client, error) { return client.Options{Plain: true}.New(server.URL) },
+			asks:   holdfast.Keys("backup"), began: time.Now().Add(-waited), queues: true,
+		}
+		if _, text := w.findBlocker(t.Context()); strings.HasPrefix(text, "waiting for the lock") != want {
+			t.Errorf("after %v: got the message %q; want a message: %v", waited, text, want)
+		}
 	}
 }
