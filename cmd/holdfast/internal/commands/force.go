@@ -85,8 +85,8 @@ func (c *Force) print(released []holdfast.Released) error {
 	if c.JSON {
 		return output.PrintJSON(wire.AppendReleased(nil, released))
 	}
-	t := output.TableFlags{}.NewTable(output.Column{Heading: "RELEASED"}, uidColumn)
-	t.Hint = "" // the command has no --wide flag
+	// The operator needs the whole uid to find the former owner's process.
+	t := output.TableFlags{Wide: true}.NewTable(output.Column{Heading: "RELEASED"}, uidColumn)
 	for _, r := range released {
 		t.Row(settings.Token{Key: r.Key, Version: r.Version}.String(), r.UID)
 	}

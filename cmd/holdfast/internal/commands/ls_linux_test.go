@@ -95,6 +95,15 @@ func TestShowPrintsWholeValuesToCopy(t *testing.T) {
 	}
 }
 
+func TestForcePrintsTheWholeUID(t *testing.T) {
+	released := holdfast.Released{UID: podUID}
+	released.Key, released.Version = "tenants/acme-corporation/invoices/2026-03-01/export", 1795398381566575
+	got := strings.Join(onTerminalOfWidth(t, 80, func() error { return new(Force).print([]holdfast.Released{released}) }), "\n")
+	if !strings.Contains(got, podUID) {
+		t.Errorf("want %q in:\n%s", podUID, got)
+	}
+}
+
 func TestSuggestedCommandKeepsTheKeyAsText(t *testing.T) {
 	for key, want := range map[string]string{"db/1": "db/1", "a $(b)": "'a $(b)'", "=a": "'=a'", "-y": "-- -y", "a'b": "KEY", "a\u200b": "KEY"} {
 		lock := stuckLock(podUID)
