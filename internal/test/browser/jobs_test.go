@@ -120,7 +120,7 @@ func TestLateJobsAndOlderRunsAreShown(t *testing.T) {
 	p.want(isOnFirstScreen(`document.getElementById("failures")`), "true")
 
 	p.js(`document.getElementById("nav-jobs").click()`)
-	p.wantShown("jobs", "3 jobs, 1 failed or lost, 1 late", "no success in", "only runs with --done or once count", "import/2 still running", "1 key failed in the last 24 h")
+	p.wantShown("jobs", "3 jobs, 1 failed or lost, 1 late", "no success in", "runs count only with --done or once", "import/2 still running", "1 key failed in the last 24 h")
 	p.wantText(jobRow("audit")+`.querySelector(".outcome").textContent`, "late")
 	p.wantText(jobRow("audit")+`.querySelector("a").hash`, "#view=history&prefix=audit-")
 	p.want(`document.documentElement.scrollWidth <= innerWidth`, "true")
