@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -68,7 +69,7 @@ func (s *testServer) behind(port int, proxy *exec.Cmd) *testServer {
 		s.T.Fatal(err)
 	}
 	s.T.Cleanup(func() {
-		proxy.Process.Signal(os.Interrupt)
+		proxy.Process.Signal(syscall.SIGTERM) // the background jobs of a shell script ignore SIGINT
 		proxy.Wait()
 		if s.T.Failed() {
 			s.T.Log(said.String())
