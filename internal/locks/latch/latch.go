@@ -57,6 +57,7 @@ type Guard struct {
 	ready    chan struct{} // closed on acquisition; nil unless Acquire is waiting
 	queued   bool
 	acquired bool // if set, no other guard may be inserted ahead of this one
+	progress bool // see ReportProgress
 }
 
 // Enqueue creates a guard and adds it to the queue of each name, without blocking. In each queue,
@@ -136,6 +137,27 @@ func (g *Guard) IsFirst() bool {
 	g.manager.mu.Lock()
 	defer g.manager.mu.Unlock()
 	return g.manager.isFirst(g)
+}
+
+// ReportProgress tells the guards in the queues of g that its request is doing work that is worth
+// waiting for.
+func (g *Guard) ReportProgress() {
+	g.manager.mu.Lock()
+	defer g.manager.mu.Unlock()
+	for _, name := range g.names {
+		for _, other := range g.manager.queues[name] {
+			other.progress = true
+		}
+	}
+}
+
+// TakeProgress reports whether a guard in the queues of g has reported progress since the last call.
+func (g *Guard) TakeProgress() bool {
+	g.manager.mu.Lock()
+	defer g.manager.mu.Unlock()
+	progress := g.progress
+	g.progress = false
+	return progress
 }
 
 // HasSuccessor reports whether another guard is queued behind g. g may be nil.

@@ -85,8 +85,6 @@ type order struct {
 	// lock increments the counters of its keys once it has their latches. The yield method compares
 	// the counters before and after its wait.
 	begun [1 << 10]atomic.Uint32
-	// The writes array counts the attempts to commit a new value, by hashed key; see ticket.acquire.
-	writes [1 << 10]atomic.Uint32
 }
 
 // ticket tracks one command's place in the order in which the commands on the same keys run.
@@ -147,25 +145,6 @@ func (t *ticket) activity() (sum uint32) {
 	return sum
 }
 
-func (o *order) writeCounter(name latch.Name) *atomic.Uint32 {
-	return &o.writes[name%latch.Name(len(o.writes))]
-}
-
-// countWrite signals that this command is about to commit a new value for one of its keys.
-func (t *ticket) countWrite() {
-	for _, name := range t.names {
-		t.order.writeCounter(name).Add(1)
-	}
-}
-
-// writes returns a number that changes whenever a command on this command's keys calls countWrite.
-func (t *ticket) writes() (sum uint32) {
-	for _, name := range t.names {
-		sum += t.order.writeCounter(name).Load()
-	}
-	return sum
-}
-
 // enqueue queues the command for its latches, if it needs them.
 func (t *ticket) enqueue() {
 	if t.changes || t.order.latches.InUse(t.names...) {
@@ -193,17 +172,14 @@ func (t *ticket) await(ctx context.Context) {
 // a held lock do not extend the wait, because they could delay its renewal until it has expired. Nor
 // is the wait for t.rank extended, where later commands can keep moving ahead of this one.
 func (t *ticket) acquire(ctx context.Context, g *latch.Guard) {
-	previous := t.writes()
 	for waited := time.Duration(0); waited < latchTimeout; {
 		if g.Acquire(ctx, latchStep) != latch.ErrTimeout {
 			return
 		}
-		writes := t.writes()
-		if g == t.guard && writes != previous {
+		if g.TakeProgress() {
 			waited = max(0, waited-latchCredit)
 		}
 		waited += latchStep
-		previous = writes
 	}
 	if !t.timedOut {
 		t.timedOut = true

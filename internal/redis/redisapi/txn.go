@@ -344,8 +344,8 @@ func (tx *txn) finish(err error, ticket *ticket) error {
 		tx.token, tx.floorKey, err = tx.newToken()
 		return cmp.Or(err, errAgain)
 	}
-	if ticket.changes && slices.ContainsFunc(tx.entries, (*entry).changesValue) {
-		ticket.countWrite()
+	if ticket.guard != nil && slices.ContainsFunc(tx.entries, (*entry).changesValue) {
+		ticket.guard.ReportProgress() // see ticket.acquire
 	}
 	if err := tx.commit(); err != nil {
 		return err
