@@ -211,6 +211,28 @@ func TestClientUsesItsOldStreamIfItGetsNoNewOne(t *testing.T) {
 	}
 }
 
+func TestFailedReconnectDoesNotDelayTheNextOne(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		node, markDown := w.behindBalancer(client.Options{Patience: -1})
+		w.hold(client.Exp(time.Hour))
+		markDown()
+		check := func(fault *nodeFault) error {
+			node.fault.Store(fault)
+			_, err := w.client.Check(t.Context(), []string{"x"})
+			return err
+		}
+		w.network.standStill("one")
+		if first, second := check(noLeader), check(nil); first == nil || second != nil {
+			t.Fatalf("got %v and %v, want a failure and then a success on the old stream", first, second)
+		}
+		w.network.standStill("")
+		time.Sleep(time.Minute)
+		if first, second := check(noLeader), check(noLeader); first == nil || second != nil {
+			t.Errorf("got %v and %v, want a failure and then a success on a new stream", first, second)
+		}
+	})
+}
+
 func TestClientKeepsItsStream(t *testing.T) {
 	for name, test := range map[string]struct {
 		fault  *nodeFault

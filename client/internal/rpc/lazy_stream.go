@@ -275,6 +275,9 @@ func (l *lazyStream) retire(began time.Time) {
 	defer l.mu.Unlock()
 	if s := l.current.Load(); s != nil {
 		s.retire(began)
+		if s.responsive() {
+			l.retryIn = 0 // an earlier replacement that failed must not delay this one
+		}
 	}
 	if l.overflow != nil {
 		l.overflow.retire(began)

@@ -69,6 +69,22 @@ class OneAddressTest(TestCase):
             self.assertFalse(asyncio.run(locks.check("free")))
         self.assertEqual(self.proxy.accepted, 2)
 
+    def test_event_loop_uses_its_old_stream_if_a_handshake_hangs(self):
+        async def hang(*arguments):
+            await asyncio.sleep(3600)
+
+        async def run():
+            locks = AsyncClient(self.proxy.url)
+            await locks.check("free")
+            reject = mock.AsyncMock(return_value=NO_LEADER)
+            with (
+                self.drain(_loops.Channel, "ask", reject),
+                mock.patch.object(_loops.Loop, "_connect", hang),
+            ):
+                return await asyncio.wait_for(locks.check("free"), 20)
+
+        self.assertFalse(asyncio.run(run()))
+
     def test_thread_leaves_a_node_that_cannot_serve(self):
         with self.isolate(_sockets.Link, "ask", lambda: NO_LEADER):
             self.assertFalse(Client(self.proxy.url).check("free"))
