@@ -134,25 +134,27 @@ const positionReserved = storeapi.DefaultGracePeriod
 // overtook reports whether op was granted its key before the conflicting request earlierOp,
 // although getOp showed that earlierOp was queued first.
 //
-// Two cases do not count as overtaking:
+// Three cases do not count as overtaking:
 //
 //   - earlierOp took longer than positionReserved, so it may have lost its queue position.
 //   - earlierOp was retried, and the key may have been free for a whole TTL. The first attempt may
 //     have been granted without the client knowing. After that hold expired, the retry would have
 //     joined the end of the queue.
+//   - earlierOp was retried, and its wait may have run out before op was granted. If the rejection
+//     was lost, the retry can still have found the key free.
 func (d *invariantChecker) overtook(op, earlierOp, getOp *Op) bool {
 	shares := earlierOp.Asks[0].Mode == holdfast.Shared
+	// The wait may have been truncated to whole milliseconds.
+	duringWait := op.Return < earlierOp.Call+(earlierOp.Wait-1)*1e6
 	switch {
 	case op.Outcome != Done || earlierOp.GaveUp || shares && (op.Asks[0].Mode == holdfast.Shared || earlierOp.Retried):
 		return false
 	case earlierOp.Outcome == Locked:
-		// earlierOp stayed queued until its wait ran out. The wait may have been truncated to whole
-		// milliseconds.
-		return !earlierOp.Retried && op.Return < earlierOp.Call+(earlierOp.Wait-1)*1e6
+		return !earlierOp.Retried && duringWait // earlierOp stayed queued until its wait ran out
 	case earlierOp.Held[0].Version < op.Held[0].Version || earlierOp.Return-earlierOp.Call >= int64(positionReserved):
 		return false
 	}
-	return !earlierOp.Retried || d.longestFree(earlierOp.Asks[0].Key, getOp.Call, op.Return) < earlierOp.Exp*1e6
+	return !earlierOp.Retried || duringWait && d.longestFree(earlierOp.Asks[0].Key, getOp.Call, op.Return) < earlierOp.Exp*1e6
 }
 
 // longestFree returns the longest interval between start and end during which key is not known to
