@@ -169,10 +169,12 @@ const searchTimeout = 3 * time.Minute
 // check fails the test if h is not linearizable, or if the search does not finish.
 func (r *run) check(h *history, leaderChanged bool) {
 	model := r.model.porcupine()
-	result, info := porcupine.CheckOperationsVerbose(model, h.withLostAttempts(0), searchTimeout)
-	// Lost attempts are rare and make the search much larger, so add as few as possible.
-	for n := clients; leaderChanged && result == porcupine.Illegal && n < 4*len(h.operations); n *= 4 {
-		result, info = porcupine.CheckOperationsVerbose(model, h.withLostAttempts(n), searchTimeout)
+	result, info := porcupine.CheckOperationsVerbose(model, h.withLostAttempts(nil), searchTimeout)
+	for _, suspects := range h.suspects() {
+		if !leaderChanged || result != porcupine.Illegal {
+			break
+		}
+		result, info = porcupine.CheckOperationsVerbose(model, h.withLostAttempts(suspects), searchTimeout)
 	}
 	if result == porcupine.Ok {
 		return

@@ -90,12 +90,25 @@ func (h *history) record(c *connection, operations []operation) bool {
 	return true
 }
 
+// suspects returns the sets of operations to try as those with a lost attempt. Lost attempts are rare,
+// and each one multiplies the search. So each of the slowest operations comes first on its own, and
+// then they come in growing groups.
+func (h *history) suspects() (sets [][]porcupine.Operation) {
+	slowest := slices.SortedFunc(slices.Values(h.operations), func(a, b porcupine.Operation) int { return cmp.Compare(b.Return-b.Call, a.Return-a.Call) })
+	for i := range min(maxConnections, len(slowest)) {
+		sets = append(sets, slowest[i:i+1])
+	}
+	for n := clients; n < 4*len(slowest); n *= 4 {
+		sets = append(sets, slowest[:min(n, len(slowest))])
+	}
+	return sets
+}
+
 // withLostAttempts returns the input of the check: the operations, a possible lost attempt for each
-// of the n slowest, and the end.
-func (h *history) withLostAttempts(n int) []porcupine.Operation {
+// of the suspects, and the end.
+func (h *history) withLostAttempts(suspects []porcupine.Operation) []porcupine.Operation {
 	all := slices.Clone(h.operations)
-	slowest := slices.SortedFunc(slices.Values(all), func(a, b porcupine.Operation) int { return cmp.Compare(b.Return-b.Call, a.Return-a.Call) })
-	for _, recorded := range slowest[:min(n, len(slowest))] {
+	for _, recorded := range suspects {
 		op := recorded.Input.(operation)
 		op.lostAttempt = true
 		recorded.Input, recorded.ClientId = op, recorded.ClientId+maxConnections
