@@ -3,6 +3,7 @@ package output
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/rivo/uniseg"
@@ -43,22 +44,26 @@ func Say(format string, args ...any) {
 	fmt.Fprintln(os.Stderr, wrap("holdfast: ", fmt.Sprintf(format, args...), 2, Width(os.Stderr)))
 }
 
+// unbreakable matches a word or a suggested command, with the space before it. A command that is
+// split across lines cannot be pasted into a shell.
+var unbreakable = regexp.MustCompile(` (\S?holdfast [a-z]+( (--[a-z-]+|[A-Z]+|"(\\.|[^"\\])*"))*)?[^ ]*`)
+
 // wrap returns prefix and text in lines of the given width, of which all but the first are indented.
-// A word that is longer than a line stays whole. A width of 0 disables wrapping.
+// A word or command that is longer than a line stays whole. A width of 0 disables wrapping.
 func wrap(prefix, text string, indent, width int) string {
 	if width == 0 {
 		return prefix + text
 	}
 	var wrapped strings.Builder
-	words := strings.Split(text, " ")
-	line := prefix + words[0]
+	words := unbreakable.FindAllString(" "+text, -1)
+	line := prefix + words[0][1:]
 	for _, word := range words[1:] {
-		if uniseg.StringWidth(line+" "+word) <= width {
-			line += " " + word
+		if uniseg.StringWidth(line+word) <= width {
+			line += word
 			continue
 		}
 		wrapped.WriteString(line + "\n")
-		line = pad("", indent) + word
+		line = pad("", indent) + word[1:]
 	}
 	return wrapped.String() + line
 }

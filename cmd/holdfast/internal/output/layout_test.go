@@ -96,3 +96,16 @@ func TestFieldsWrapTextButNotValuesToCopy(t *testing.T) {
 		t.Errorf("got %q, want %q", f.String(), want)
 	}
 }
+
+func TestWrappingKeepsACommandOnOneLine(t *testing.T) {
+	for _, want := range []string{
+		"> no history; see\n holdfast history --prefix \"monthly \\\"EU\\\" invoices/\",\n or holdfast jobs",
+		"> rerun it or use\n \"holdfast jobs --dismiss KEY\"\n later",
+		"> two  spaces stay",
+		"> ",
+	} {
+		if got := wrap("> ", strings.ReplaceAll(want[2:], "\n", ""), 1, 28); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
