@@ -95,6 +95,17 @@ func TestShowPrintsWholeValuesToCopy(t *testing.T) {
 	}
 }
 
+func TestShowSaysWhenAPunctualOwnerRenewsNext(t *testing.T) {
+	for uid, want := range map[string]string{podUID: "4m0s ago; the next renewal is due in 36m0s\n", "pipeline-884213": "4m0s ago\n"} {
+		lock := stuckLock(uid)
+		lock.Holders[0].Due = 36 * time.Minute
+		got := strings.Join(onTerminalOfWidth(t, 80, func() error { return new(Show).printFields(&lock) }), "\n")
+		if !strings.Contains(got, "renewed     "+want) {
+			t.Errorf("want %q in:\n%s", want, got)
+		}
+	}
+}
+
 func TestForcePrintsTheWholeUID(t *testing.T) {
 	released := holdfast.Released{UID: podUID}
 	released.Key, released.Version = "tenants/acme-corporation/invoices/2026-03-01/export", 1795398381566575

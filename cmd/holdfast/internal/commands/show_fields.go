@@ -67,6 +67,8 @@ func addHolder(f *output.Fields, key string, h holdfast.Holder) {
 			renewed += fmt.Sprintf("; %s overdue: the owner %s", output.Rounded(lateBy(h)), overdueReason(h))
 		case lateBy(h) > 0:
 			renewed += fmt.Sprintf("; %s late, if the owner renews automatically", output.Rounded(lateBy(h)))
+		case h.Due > 0 && generatedUID.MatchString(h.UID):
+			renewed += "; the next renewal is due in " + output.Rounded(h.Due)
 		}
 		f.Add("renewed", renewed)
 	}
@@ -83,6 +85,9 @@ func suggestRelease(lock *holdfast.Lock) {
 		return
 	}
 	fmt.Fprintf(os.Stderr, "\nIf the owner is stuck, stop its process, and then release the lock:\n  holdfast force --reason TEXT %s\n", keyArgument(lock.Key))
+	if generatedUID.MatchString(lock.Holders[0].UID) {
+		fmt.Fprintln(os.Stderr, "A generated uid starts with the owner's host name and process ID.")
+	}
 }
 
 var plainShellWord = regexp.MustCompile(`^[\w./:@-]+$`)
