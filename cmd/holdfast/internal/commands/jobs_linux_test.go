@@ -29,3 +29,12 @@ func TestFailureAndMaximumAgeFitTheTerminal(t *testing.T) {
 		}
 	}
 }
+
+func TestRunAfterAFailureIsShownAsARerun(t *testing.T) {
+	retry := holdfast.JobRun{Outcome: holdfast.JobRunning, Machine: "billing-cron-29541725-zt8wq", From: time.Now()}
+	job := holdfast.Job{Name: "billing/invoices", Health: holdfast.HealthFailed, MaxAge: 26 * time.Hour, Last: retry}
+	row := onTerminalOfWidth(t, 80, func() error { return new(Jobs).print([]holdfast.Job{job}) })[1]
+	if want := "failed; rerunning"; !strings.Contains(row, want) || !strings.Contains(row, "zt8wq") {
+		t.Errorf("got %q, want %q and the machine", row, want)
+	}
+}
