@@ -50,6 +50,9 @@ The runner executes the remaining steps itself:
     proxy time-out KEY
                     cuts off the request that waits for the key, like a proxy
                     with a short timeout, and waits until it is retried
+    proxy detour    closes all connections, and sends a waiter's next two
+                    attempts to a node that is starting. The waiter must not
+                    switch from a stream to plain HTTP.
     crowd KEY N     starts N more owners in the driver that wait for the key
     client files N  limits the driver to N open files
     name ADDRESS…   sets the addresses of the host name of the `named` setup
@@ -75,6 +78,7 @@ import resource
 import select
 import shlex
 import signal
+import socket
 import sqlite3
 import ssl
 import subprocess
@@ -122,6 +126,13 @@ SETUPS = {
     # A server that listens only on loopback rejects other host names.
     "named": ["-N", "-H", "0.0.0.0", "--insecure"],
 }
+
+# The response of a node that is starting.
+STARTING = (
+    b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 58\r\n"
+    b"Retry-After: 1\r\nConnection: close\r\n\r\n"
+    b'{"error":"unavailable","message":"the server is starting"}'
+)
 
 SEATS = """
 CREATE TABLE IF NOT EXISTS holdfast_fence (
@@ -292,6 +303,8 @@ class Scenario:
     def do_proxy(self, verb, argument=None):
         if verb == "time-out":
             self.time_out(argument)
+        elif verb == "detour":
+            self.detour()
         elif verb == "move":
             _, port = self.proxy.listener.getsockname()
             self.proxy.close()
@@ -312,6 +325,22 @@ class Scenario:
         cut = time.monotonic()
         self.proxy.cut()
         eventually(sent_again, TIMEOUT)
+
+    def detour(self):
+        paths = []
+        with socket.create_server(("127.0.0.1", 0)) as node:
+            node.settimeout(TIMEOUT)
+            _, self.proxy.target = node.getsockname()
+            self.proxy.cut()
+            while len(paths) < 2:
+                connection, _ = node.accept()
+                self.connections.append(connection)
+                request = connection.recv(1 << 16)
+                paths += re.findall(rb"^\w+ (/stream|/lock) ", request)
+                if len(paths) == 2:
+                    self.proxy.target = self.server.port
+                connection.sendall(STARTING)
+        assert paths[0] == paths[1], f"the waiter requested {paths}"
 
     def do_server(self, verb, count=0):
         if verb == "restart":

@@ -45,8 +45,8 @@ type lazyStream struct {
 type dialAttempt struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when the attempt has finished
-	// err is set if the server is unreachable, is busy, or belongs to another lock service. It may
-	// be read once the done channel is closed.
+	// err is set if the server is unreachable, busy or restarting, or belongs to another lock service.
+	// It may be read once the done channel is closed.
 	err error
 }
 
@@ -92,6 +92,14 @@ func (l *lazyStream) attempt(ctx context.Context, call *Call) (_ []byte, _ *fail
 			// accepts no new connections, but still serves the existing ones.
 			useRetired = true
 			continue
+		}
+		if restarting, ok := err.(restartingError); ok {
+			if call.Lock.Wait == 0 {
+				return nil, nil, true // a stopping server still serves HTTP requests that do not wait
+			}
+			// Behind a load balancer, an HTTP request could reach another node and would then stay
+			// on HTTP for its whole wait.
+			return nil, restarting.failed.copy(), false
 		}
 		if rejection, ok := errors.AsType[*holdfast.Error](err); ok { // the server is busy or belongs to another service
 			if rejection.Busy && (call.isRenewal() || call.isUnlock()) {
@@ -202,6 +210,10 @@ func (l *lazyStream) dial(ctx context.Context, o *dialAttempt) {
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		o.err = err // fail the call; falling back to HTTP would not reach the server either
+		return
+	}
+	if _, ok := err.(restartingError); ok {
+		o.err = err
 		return
 	}
 	if _, busy := errors.AsType[*holdfast.Error](err); busy {

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"time"
+
+	"holdfast/internal/wire"
 )
 
 // upgradedConn adapts an http.RoundTripper to a net.Conn, so that the WebSocket library can use the
@@ -47,6 +49,12 @@ func (u *upgradedConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// restartingError means that a server has rejected an upgrade because it is starting or stopping.
+// Unlike other rejections, it does not suggest that the route lacks WebSocket support.
+type restartingError struct{ failed *failure }
+
+func (e restartingError) Error() string { return e.failed.Message }
+
 // upgrade sends the buffered handshake through the transport, and buffers the response header for
 // Read.
 func (u *upgradedConn) upgrade() error {
@@ -74,6 +82,11 @@ func (u *upgradedConn) upgrade() error {
 				if failed := failureFromResponse(u.endpoint.url, &Call{}, response, body); failed.Busy {
 					return failed.Error
 				}
+			}
+		}
+		if response.StatusCode == http.StatusServiceUnavailable {
+			if body, err := readBody(response); err == nil && isServiceError(response.StatusCode, wire.ReadError(body)) {
+				return restartingError{failureFromResponse(u.endpoint.url, &Call{}, response, body)}
 			}
 		}
 		return fmt.Errorf("no stream: status %d", response.StatusCode)
