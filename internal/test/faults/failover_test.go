@@ -142,11 +142,16 @@ func (s *testbed) testFailover(routes []route, e nodeEvent) {
 	w := s.startWorkload(agents, perRole)
 
 	processors.Lock()
-	time.AfterFunc(failoverTime, processors.Unlock)
+	failedOver := sync.OnceFunc(processors.Unlock)
+	defer failedOver()
 	var checks sync.WaitGroup
 	defer checks.Wait()
 	checks.Go(func() { w.checkExclusion(time.Now().Add(*longTTL + 5*time.Second)) })
 	s.cause(e.outage, victim)
+	if e.outage == restartInTurn {
+		failedOver() // the last pause has given the clients time to reconnect
+	}
+	time.AfterFunc(failoverTime, failedOver)
 	if len(callers) > 0 {
 		checks.Go(func() { s.t.Logf("next lock: %v", s.lockAndUnlock(callers, "after")) })
 	}
