@@ -43,12 +43,14 @@ func mountPoints(mountinfo string) map[string]bool {
 	return points
 }
 
-// reportReplaced calls f.Replaced for each file that has been unlinked since the last poll. The
-// argument holds the file states from that poll.
+// reportReplaced calls f.Replaced once for each file that is unlinked in both this poll and the
+// previous one. A single poll proves nothing: it can overlap an atomic replacement of the file.
 func (f *Files) reportReplaced(previous []os.FileInfo) {
 	for i, info := range f.infos {
-		if f.Replaced != nil && isUnlinked(info) && !(isUnlinked(previous[i]) && os.SameFile(previous[i], info)) {
+		replaced := isUnlinked(info) && isUnlinked(previous[i]) && os.SameFile(previous[i], info)
+		if replaced && !f.reported[i] && f.Replaced != nil {
 			f.Replaced(f.names[i])
 		}
+		f.reported[i] = replaced
 	}
 }

@@ -4,6 +4,7 @@ package reload
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -51,4 +52,30 @@ func TestReplacedFileThatIsStillSeenIsReported(t *testing.T) {
 			t.Errorf("reported %q, want %q", replaced, mounted)
 		}
 	})
+}
+
+// A poll that overlaps an atomic replacement can find the old file, and then read that it has no links.
+func TestFileThatIsUnlinkedForOnePollIsNotReported(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "file")
+	old, err := os.Create(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer old.Close()
+	files := Stat(name)
+	files.Replaced = func(string) { t.Error("an ordinary replacement was reported") }
+	if err := errors.Join(os.WriteFile(name+".new", nil, 0o600), os.Rename(name+".new", name)); err != nil {
+		t.Fatal(err)
+	}
+	unlinked, err := old.Stat()
+	if err != nil {
+		t.Fatal(err)
+	}
+	previous := files.infos
+	files.infos = []os.FileInfo{unlinked}
+	files.reportReplaced(previous)
+
+	previous = files.infos
+	files.stat()
+	files.reportReplaced(previous)
 }

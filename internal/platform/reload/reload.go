@@ -23,6 +23,8 @@ type Files struct {
 
 	names []string
 	infos []os.FileInfo // parallel to names; nil for a missing file
+
+	reported []bool // parallel to names; true once Replaced has been called for the file
 }
 
 // Stat records the current state of the named files. [Files.Watch] later compares the files with
@@ -32,7 +34,7 @@ type Files struct {
 // the read and Stat would go unnoticed. An access token that is revoked during startup would then
 // stay valid.
 func Stat(names ...string) *Files {
-	f := &Files{names: names, Again: make(chan os.Signal, 1)}
+	f := &Files{names: names, Again: make(chan os.Signal, 1), reported: make([]bool, len(names))}
 	f.stat()
 	return f
 }
