@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 
 	"holdfast/internal/test/netns"
 )
@@ -95,6 +96,13 @@ func (s *testbed) startAgent(name string, on *netns.Host, env []string, args ...
 	s.must(a.launch()) // the agent is killed when the network closes
 	s.must(a.await("started", "agent"))
 	return a
+}
+
+// killAgents does not wait for them, because a CLI agent's children keep its output open.
+func (s *testbed) killAgents() {
+	for _, a := range s.started {
+		a.signal(syscall.SIGKILL)
+	}
 }
 
 // Write receives the agent's output.

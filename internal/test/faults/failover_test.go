@@ -102,6 +102,8 @@ func TestProductionFailover(t *testing.T) {
 			}
 			t.Run(e.name+"/"+setup.name, func(t *testing.T) {
 				t.Parallel()
+				processors.RLock()
+				defer processors.RUnlock()
 				setup.site.Program = program
 				newTestbedAt(t, setup.site).testFailover(setup.routes, e)
 			})
@@ -109,21 +111,28 @@ func TestProductionFailover(t *testing.T) {
 	}
 }
 
-// processors makes parallel tests take turns at starting agents and at failing over. An agent makes
-// the TLS handshakes of many clients at once, and misses their deadlines if it has to wait for a core.
-var processors sync.Mutex
+// processors keeps parallel tests from starving each other. A test has a read lock while it starts or
+// stops its processes, and the write lock while its clients fail over. Clients miss their deadlines
+// if they have to wait for a core then.
+var processors sync.RWMutex
 
-// failoverTime is how long after a failure most clients have reconnected.
-const failoverTime = 7 * time.Second
+// withProcessors exchanges the caller's read lock of processors for the write lock while run is running.
+// It passes run a function that releases the write lock early.
+func withProcessors(run func(release func())) {
+	processors.RUnlock()
+	defer processors.RLock()
+	processors.Lock()
+	release := sync.OnceFunc(processors.Unlock)
+	defer release()
+	run(release)
+}
 
 func (s *testbed) testFailover(routes []route, e nodeEvent) {
+	defer s.killAgents() // they would reconnect continuously while the nodes stop
 	victim := s.follower
 	if e.ofLeader {
 		victim = s.leader
 	}
-	processors.Lock()
-	started := sync.OnceFunc(processors.Unlock)
-	defer started()
 	var agents []*agent
 	agentsVia := map[route][]*agent{}
 	for _, via := range routes {
@@ -131,34 +140,32 @@ func (s *testbed) testFailover(routes []route, e nodeEvent) {
 		agents = append(agents, agentsVia[via]...)
 	}
 	var callers, redisOwners []*agent
-	perRole := len(s.nodes) // a load balancer spreads the contenders over the nodes
+	perRole := len(s.nodes)  // a load balancer spreads the contenders over the nodes
+	failoverTime := *longTTL // by then, an owner has either failed over or lost its lock
 	if slices.Contains(routes, viaList) {
-		perRole = 1
+		perRole, failoverTime = 1, defaultTTL
 		callers, redisOwners = s.connectedAgents(victim), []*agent{s.redisAgent(s.clients[0])}
+	}
+	if e.outage == restartInTurn {
+		perRole, failoverTime = 1, 0 // it reaches every contender, and ends with a pause
 	}
 	checkRedis := s.own(redisOwners)
 	checkWatchers := s.watch(slices.Concat(agentsVia[viaList], agentsVia[viaHAProxy]))
-	started()
 	w := s.startWorkload(agents, perRole)
 
-	processors.Lock()
-	failedOver := sync.OnceFunc(processors.Unlock)
-	defer failedOver()
-	var checks sync.WaitGroup
-	defer checks.Wait()
-	checks.Go(func() { w.checkExclusion(time.Now().Add(*longTTL + 5*time.Second)) })
-	s.cause(e.outage, victim)
-	if e.outage == restartInTurn {
-		failedOver() // the last pause has given the clients time to reconnect
-	}
-	time.AfterFunc(failoverTime, failedOver)
-	if len(callers) > 0 {
-		checks.Go(func() { s.t.Logf("next lock: %v", s.lockAndUnlock(callers, "after")) })
-	}
-	// A healthy event stream can be silent for this long, so its own timeout is even longer.
-	const streamSilence = 30 * time.Second
-	s.wantNoTimeout("next event", checkWatchers(), streamSilence)
-	checks.Wait()
+	withProcessors(func(release func()) {
+		var checks sync.WaitGroup
+		defer checks.Wait()
+		checks.Go(func() { w.checkExclusion(time.Now().Add(*longTTL + 5*time.Second)) })
+		s.cause(e.outage, victim)
+		time.AfterFunc(failoverTime, release)
+		if len(callers) > 0 {
+			checks.Go(func() { s.t.Logf("next lock: %v", s.lockAndUnlock(callers, "after")) })
+		}
+		// A healthy event stream can be silent for this long, so its own timeout is even longer.
+		const streamSilence = 30 * time.Second
+		s.wantNoTimeout("next event", checkWatchers(), streamSilence)
+	})
 
 	s.logMarkedDown()
 	checkRedis()
