@@ -33,7 +33,10 @@ func TestPageClosesItsConnectionWhenTheUserLeaves(t *testing.T) {
 				t.Fatalf("%d connections are open after the user has left the page", open.Load())
 			}
 		}
-		p.js("history.back()")
+		// The navigation can end the evaluation before it has a result.
+		if _, err := chromedp.Run(p.ctx, chromedp.Evaluate[[]byte]("history.back()")); err != nil && !loadsAgain(err) {
+			t.Fatal(err)
+		}
 		p.waitLive()
 		s.lock("u", "", "later")
 		p.wantHolder("later", "u")
