@@ -111,9 +111,9 @@ func TestProductionFailover(t *testing.T) {
 	}
 }
 
-// processors keeps parallel tests from starving each other. A test has a read lock while it starts or
-// stops its processes, and the write lock while its clients fail over. Clients miss their deadlines
-// if they have to wait for a core then.
+// processors keeps parallel tests from starving each other. A test has a read lock while it starts its
+// processes or finishes its jobs, and the write lock while its clients fail over. Clients miss their
+// deadlines if they have to wait for a core then.
 var processors sync.RWMutex
 
 // withProcessors exchanges the caller's read lock of processors for the write lock while run is running.
@@ -167,6 +167,7 @@ func (s *testbed) testFailover(routes []route, e nodeEvent) {
 		s.wantNoTimeout("next event", checkWatchers(), streamSilence)
 	})
 
+	w.checkExclusion(time.Now().Add(time.Second)) // covers the wait for the read lock
 	s.logMarkedDown()
 	checkRedis()
 	w.finish()
