@@ -461,6 +461,38 @@ func TestUndeliveredGrantIsReservedForGracePeriod(t *testing.T) {
 	}
 }
 
+// The wait times out, and two things happen while the Cancel command is in flight: the request is
+// granted, and its client gives up. The grant must be revoked.
+func TestLastMomentGrantOfCancelledRequestIsRevoked(t *testing.T) {
+	for cause, holdsInGracePeriod := range map[error]int{context.Canceled: 0, storeapi.ErrMayReconnect: 1} {
+		t.Run(cause.Error(), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				f := newFixture(t)
+				defer func() { f.Stop(); f.Wait() }()
+				ctx, giveUp := context.WithCancelCause(t.Context())
+				answer := f.lockInBackground(ctx, time.Second)
+				f.intercept(func(*table.Command) error {
+					f.stopIntercepting()
+					f.engine.Apply(unlockX())
+					giveUp(cause)
+					return nil
+				})
+				if a := <-answer; a.err != cause {
+					t.Errorf("got %v, %v, want the error %v", a.Grant, a.err, cause)
+				}
+				if got := f.Stats().Holds; got != holdsInGracePeriod {
+					t.Errorf("%d holds in the grace period, want %d", got, holdsInGracePeriod)
+				}
+				time.Sleep(gracePeriod)
+				synctest.Wait()
+				if got := f.Stats().Holds; got != 0 {
+					t.Errorf("%d holds after the grace period, want 0", got)
+				}
+			})
+		})
+	}
+}
+
 // Of two attempts of a request, one leaves before the grant. The grant then counts as one delivery, to the other attempt.
 // If it counted as two, it could not be revoked should that delivery fail.
 func TestAttemptThatLeftIsNoDelivery(t *testing.T) {

@@ -228,7 +228,7 @@ func (s *Service) waitForGrant(ctx context.Context, q *queuePosition, deadline t
 	}
 	granted, err := s.leaveQueue(ctx, q)
 	switch {
-	case granted != nil && ended:
+	case granted != nil && ctx.Err() != nil: // the client may also have given up during leaveQueue
 		err = s.revokeUndelivered(ctx, granted.UID, granted.Tokens)
 	case granted != nil:
 		exp := untilExpiry(time.Now(), q.expires) // leaving the queue may have taken a while
