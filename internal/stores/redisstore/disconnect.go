@@ -183,11 +183,17 @@ func (q *waiters) revokeInBackground(w *waiter) {
 // revokeUndelivered revokes a grant whose client has disconnected, and returns the error with which
 // the request fails. args are the arguments of revoke.lua.
 func (s *Store) revokeUndelivered(ctx context.Context, args []string) error {
+	return s.abandonGrant(ctx, func() (storeapi.RevokeResult, error) { return s.revoke(args) })
+}
+
+// abandonGrant is like revokeUndelivered, but calls the given function to revoke the grant. If the
+// client may reconnect, the call is delayed by the grace period.
+func (s *Store) abandonGrant(ctx context.Context, revoke func() (storeapi.RevokeResult, error)) error {
 	if context.Cause(ctx) == storeapi.ErrMayReconnect {
-		s.afterGracePeriod(func(bool) { _, _ = s.revoke(args) })
+		s.afterGracePeriod(func(bool) { _, _ = revoke() })
 		return storeapi.ErrMayReconnect
 	}
-	if left, err := s.revoke(args); err != nil || left == storeapi.RevokeUnknown {
+	if left, err := revoke(); err != nil || left == storeapi.RevokeUnknown {
 		return holdfast.Unknown(context.Cause(ctx))
 	}
 	return cancellationError(ctx)

@@ -99,6 +99,40 @@ func TestDisconnectDuringClaimRevokesGrant(t *testing.T) {
 	}
 }
 
+// The wait times out, and two things happen before the waiter has left the queue: the request is
+// granted, and its client disconnects. The grant must be revoked.
+func TestDisconnectAfterTimeoutRevokesLastMomentGrant(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	s, other := openOver(t, server.URL()), openOver(t, server.URL())
+	c := &claiming{s: s, other: other, answer: make(chan error, 1)}
+	token := lock(t, other, "a", "x", time.Minute)
+	for range cap(s.waiters.leaving) { // delays the leave script
+		s.waiters.leaving <- struct{}{}
+	}
+	ctx, disconnect := context.WithCancelCause(t.Context())
+	c.disconnect = disconnect
+	go func() {
+		_, err := s.Lock(ctx, holdfast.LockRequest{UID: "b", Keys: holdfast.Keys("x"), Exp: time.Minute, Wait: time.Millisecond})
+		c.answer <- err
+	}()
+	redistest.Eventually(t, "b is queued", func() bool { return isQueued(t, other, "b", "x") })
+	redistest.Eventually(t, "the wait of b has timed out", func() bool {
+		s.waiters.mu.Lock()
+		defer s.waiters.mu.Unlock()
+		return len(s.waiters.byTicket) == 0
+	})
+	unlock(t, other, "a", token)
+	disconnect(errDisconnected)
+	for range cap(s.waiters.leaving) {
+		<-s.waiters.leaving
+	}
+	c.leave(t)
+	if holders := c.holders(t); len(holders) > 0 {
+		t.Errorf("x is held by %+v, want no holder", holders)
+	}
+}
+
 // The owner keeps the shared hold from before an upgrade.
 func TestDisconnectDuringClaimRevokesUpgradeOnly(t *testing.T) {
 	t.Parallel()

@@ -258,7 +258,11 @@ func (q *waiters) awaitGrant(ctx context.Context, w *waiter, timeout <-chan time
 		select {
 		case <-woken:
 		case <-timeout:
-			return q.leave(ctx, w, "over")
+			outcome, reply, err := q.leave(ctx, w, "over")
+			if outcome == statusGranted && ctx.Err() != nil { // the client has given up in the meantime
+				return "", nil, q.store.abandonGrant(ctx, func() (storeapi.RevokeResult, error) { return q.store.revokeGrant(w.uid, w.tokens) })
+			}
+			return outcome, reply, err
 		case <-ctx.Done():
 		case <-q.store.closing:
 			return q.stopWaiting(w)
