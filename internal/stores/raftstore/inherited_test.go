@@ -13,6 +13,9 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 )
 
+// revocationTime is ample for a revocation to reach the next leader.
+const revocationTime = 5 * time.Second
+
 // The old leader knows that a grant was not delivered, and the new leader revokes it. The new leader keeps holds that it has
 // confirmed to their owner, and replaces an upgrade by the shared hold from before.
 func TestNextLeaderRevokesUndeliveredGrant(t *testing.T) {
@@ -95,7 +98,7 @@ func TestGrantThatFormerLeaderHasNotDeliveredIsRevoked(t *testing.T) {
 				if confirmed {
 					lock(t, other, req)
 				}
-				time.Sleep(2*simKeep + nextLeaderTimeout)
+				time.Sleep(2*simKeep + revocationTime)
 				if held() != confirmed {
 					t.Errorf("held in the end: %v", !confirmed)
 				}
@@ -129,7 +132,7 @@ func TestFormerLeaderPassesRevocationOn(t *testing.T) {
 				t.Errorf("%s: left behind: %v, %v", key, left, err)
 			}
 		}
-		time.Sleep(nextLeaderTimeout)
+		time.Sleep(revocationTime)
 		for key := range grants {
 			if held, err := former.Check(context.Background(), []string{key}); err != nil || held != (key != "undelivered") {
 				t.Errorf("%s: held: %v, %v", key, held, err)
@@ -137,6 +140,37 @@ func TestFormerLeaderPassesRevocationOn(t *testing.T) {
 		}
 		w.end()
 	})
+}
+
+// The leader cannot write a revocation, and the leader change that follows is slow. The revocation
+// must still reach the next leader.
+func TestRevocationOutlastsSlowLeaderChange(t *testing.T) {
+	for name, delay := range map[string]struct{ stepDown, election time.Duration }{
+		"late step-down": {stepDown: simKeep - 100*time.Millisecond},
+		"long election":  {election: 30 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				w := newWorld(t, 1, 3, false)
+				former := w.leader().running()
+				tokens := lock(t, former, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour}).Tokens
+				replicatedLog{former.Store}.RevokeAtNextLeader(former.term.Load(), "u", func() []holdfast.Token { return tokens })
+				time.Sleep(delay.stepDown)
+				if delay.election > 0 {
+					heal := w.cut(func(int, int) bool { return true })
+					time.Sleep(delay.election)
+					heal()
+				} else if err := former.StepDown(context.Background()); err != nil {
+					t.Fatal(err)
+				}
+				w.eventually("the next leader revokes the grant", func() bool {
+					held, err := former.Check(context.Background(), []string{"x"})
+					return err == nil && !held
+				})
+				w.end()
+			})
+		})
+	}
 }
 
 // A client gets no response, and the leader waits for it to retry. During the wait, the leader
@@ -167,7 +201,7 @@ func TestUnansweredGrantIsRevokedByLeaderThatReturns(t *testing.T) {
 		heal()
 		w.eventually("it leads again", func() bool { return l.leading.Load() })
 		lock(t, l, request("answered by the new clock"))
-		time.Sleep(2*simKeep + nextLeaderTimeout)
+		time.Sleep(2*simKeep + revocationTime)
 		for key, want := range map[string]bool{"unanswered": false, "answered later": true, "answered by the new clock": true} {
 			if held, err := l.Check(context.Background(), []string{key}); err != nil || held != want {
 				t.Errorf("%s: held: %v, %v", key, held, err)

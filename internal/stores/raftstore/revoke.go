@@ -75,7 +75,7 @@ func (r remoteLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.
 
 const (
 	stepDownTimeout   = 2 * time.Second // how long to wait for this node to stop leading
-	nextLeaderTimeout = 5 * time.Second // how long to keep trying to reach the next leader
+	nextLeaderTimeout = time.Minute     // how long to keep trying to reach the next leader
 )
 
 // Term returns the most recent term in which this node served as the leader.
@@ -84,17 +84,18 @@ func (l replicatedLog) Term() uint64 { return l.s.term.Load() }
 // RevokeAtNextLeader asks the next leader to revoke a grant that never reached its client. The term
 // argument is the term in which this node made the grant.
 //
-// The work happens in a background goroutine, which waits up to stepDownTimeout for this node to
-// stop leading in that term. If the node does stop, the goroutine calls the unconfirmed function
-// and sends the returned holds to the next leader. If the node is still the leader, nothing is
-// sent, and the local engine retries the revocation itself.
+// The work happens in a background goroutine, which waits for this node to stop leading in that
+// term. If the node does stop, the goroutine calls the unconfirmed function and sends the returned
+// holds to the next leader. If the node remains the leader, nothing is sent, and the local engine
+// retries the revocation itself after the grace period. The goroutine waits beyond that retry, so
+// that a step-down at any time is covered.
 func (l replicatedLog) RevokeAtNextLeader(term uint64, uid string, unconfirmed func() []holdfast.Token) {
 	s := l.s
 	if s.peers == nil || s.ctx.Err() != nil {
 		return
 	}
 	s.running.Go(func() {
-		ctx, cancel := context.WithTimeout(s.ctx, stepDownTimeout)
+		ctx, cancel := context.WithTimeout(s.ctx, s.options.GracePeriod+stepDownTimeout)
 		defer cancel()
 		for s.leading.Load() && s.term.Load() == term {
 			if !timing.Sleep(ctx, stateInterval) {
