@@ -10,6 +10,9 @@ database=$1
 shift
 cd "$(dirname "$0")/.."
 export CGO_ENABLED=0 # as in a release
+# If GOTOOLCHAIN selects another Go version, govulncheck still asks the go command in PATH for the
+# language version, and then fails to load a newer standard library.
+PATH=$(go env GOROOT)/bin:$PATH
 govulncheck=$(go tool -C script/tools -n govulncheck)
 
 # With -version, govulncheck prints the date of the database if it can read it, but may succeed even
