@@ -15,24 +15,29 @@ import (
 )
 
 func TestOldGoVersionCausesAWarning(t *testing.T) {
-	for version, wantWarning := range map[string]bool{
-		"go1.25.12":           true,
-		"go1.26rc1":           true,
-		"go1.26.0":            true,
-		"go1.26.9":            true,
-		"go1.26.8-X:nodwarf5": true,
-		"go1.26.10":           false,
-		"go1.26.11":           false,
-		"go1.27rc1":           false,
-		"go1.27.0":            false,
-		"devel":               false,
+	for version, recommended := range map[string]string{
+		"go1.25.12":           "1.26.10",
+		"go1.26rc1":           "1.26.10",
+		"go1.26.0":            "1.26.10",
+		"go1.26.9":            "1.26.10",
+		"go1.26.8-X:nodwarf5": "1.26.10",
+		"go1.26.10":           "",
+		"go1.26.11":           "",
+		"go1.27rc1":           "1.27.3",
+		"go1.27.2":            "1.27.3",
+		"go1.27.3":            "",
+		"go1.28.0":            "",
+		"devel":               "",
 	} {
 		out, err := exec.Command("sh", "warn-old-go.sh", version).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", version, err, out)
 		}
-		if warned := strings.Contains(string(out), "Go 1.26.10 or later"); warned != wantWarning {
-			t.Errorf("%s: got %q, want a warning: %t", version, out, wantWarning)
+		if recommended == "" && len(out) > 0 {
+			t.Errorf("%s: got %q, want no warning", version, out)
+		}
+		if recommended != "" && !strings.Contains(string(out), "Go "+recommended+" or later") {
+			t.Errorf("%s: got %q, want a warning that recommends Go %s", version, out, recommended)
 		}
 	}
 }

@@ -1,18 +1,21 @@
 #!/bin/sh
-# Prints a warning if a Go version, such as go1.26.8, is older than the one that releases should be
+# Prints a warning if a Go version, such as go1.26.8, is older than those that releases should be
 # built with. It is only a warning: a requirement in go.mod would make every build download Go.
 #
 #	script/warn-old-go.sh GO-VERSION
 set -eu
 
-# The oldest version whose standard library has no known vulnerability that Holdfast can reach.
-minor=26
-patch=10
-
-# A prerelease such as go1.26rc1 counts as patch 0. A development build has no comparable version.
-echo "$1" | awk -F . -v minor=$minor -v patch=$patch '
-	$1 == "go1" && ($2 + 0 < minor || ($2 + 0 == minor && $3 + 0 < patch)) {
-		wanted = "1." minor "." patch
-		print "warning: this build used " $0 ", whose standard library has known vulnerabilities."
-		print "Build releases with Go " wanted " or later, for example by setting GOTOOLCHAIN=go" wanted "."
-	}' >&2
+# For each supported Go release, the oldest patch whose standard library has no known vulnerability
+# that Holdfast can reach. The list is in ascending order.
+for wanted in 1.26.10 1.27.3; do
+	minor=${wanted%.*}
+	# A prerelease such as go1.26rc1 counts as patch 0. A development build has no comparable version.
+	order=$(echo "$1" | awk -F . -v minor="${minor#1.}" -v patch="${wanted##*.}" '
+		$1 != "go1" || $2 + 0 > minor { print "newer"; exit }
+		$2 + 0 < minor || $3 + 0 < patch { print "vulnerable" }')
+	if [ "$order" = vulnerable ]; then
+		echo "warning: this build used $1, whose standard library has known vulnerabilities." >&2
+		echo "Build releases with Go $wanted or later, for example by setting GOTOOLCHAIN=go$wanted." >&2
+	fi
+	[ "$order" = newer ] || break
+done
