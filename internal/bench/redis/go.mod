@@ -7,8 +7,8 @@ replace holdfast => ../../..
 
 require (
 	github.com/alecthomas/kong v1.17.0
-	github.com/redis/go-redis/v9 v9.23.0
-	github.com/redis/rueidis v1.0.79
+	github.com/redis/go-redis/v9 v9.24.1
+	github.com/redis/rueidis v1.0.80
 	holdfast v0.0.0-00010101000000-000000000000
 )
 
@@ -17,5 +17,5 @@ require (
 	github.com/go-json-experiment/json v1.27.2 // indirect
 	github.com/gorilla/websocket v1.5.3 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
-	golang.org/x/sys v0.49.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 )
