@@ -181,7 +181,76 @@ job = Job()
 PATIENT_EXIT = """
 from holdfast_lock import _registry, _sockets
 _registry.EXIT_PATIENCE = _sockets.EXIT_PATIENCE = 20
+_registry._CLEANUP_TIME = 20
 """
+
+# Code to run before a program. The keeper's calls never arrive, as if the
+# process ended first. After `drop_grant(action)`, the client calls `action`
+# instead of reading the next grant.
+UNREAD_GRANT = """
+import asyncio, contextlib, sys, time
+from holdfast_lock import AsyncClient, Client, _flows, _keeper
+_keeper.Keeper._ask = lambda *_: time.sleep(0.01)
+locks = Client(url)
+def drop_grant(action, skip=0):
+    lock = _flows.lock
+    def unread(*args, **kwargs):
+        _flows.lock = lock
+        grant = yield from lock(*args, **kwargs)
+        if skip:
+            drop_grant(action, skip - 1)
+            return grant
+        action()
+        yield "sleep", 600
+    _flows.lock = unread
+"""
+
+# Programs that end between a grant and its response.
+EXITS_AT_GRANT = {
+    "once": """
+drop_grant(sys.exit)
+with contextlib.suppress(SystemExit), locks.once(key, done=60):
+    pass
+""",
+    "lock": """
+drop_grant(sys.exit)
+with contextlib.suppress(SystemExit):
+    locks.lock(key, exp=600)
+""",
+    "before the keeper has noticed": """
+_keeper.Keeper.start = lambda _: None
+drop_grant(sys.exit)
+with contextlib.suppress(SystemExit), locks.hold(key, exp=600):
+    pass
+""",
+    "the number of a slot": """
+drop_grant(sys.exit, skip=1)
+with contextlib.suppress(SystemExit), locks.slot(key, 2, exp=600):
+    pass
+""",
+    "cancelled tasks": """
+async def main(key):
+    drop_grant(asyncio.current_task().cancel)
+    async with AsyncClient(url).hold(key, exp=600):
+        pass
+for number in range(20):
+    with contextlib.suppress(asyncio.CancelledError):
+        asyncio.run(main(f"{key}/{number}"))
+""",
+    "a stopped event loop": """
+loop = asyncio.new_event_loop()
+drop_grant(loop.stop)
+task = loop.create_task(AsyncClient(url).lock(key, exp=600))
+loop.run_forever()
+""",
+    "an upgrade that is left to be withdrawn": """
+grant = locks.lock(key, mode="shared", exp=600)
+request = _flows.Request.of(key, "exclusive", None, 600, 0, "")
+locks._call(_flows.lock, grant.uid, request, "0123456789abcdef")
+locks._settings.service.keeper.withdraw(grant.uid, "0123456789abcdef")
+locks.unlock(grant)
+""",
+}
 
 
 def with_patient_exit(program):
@@ -222,6 +291,31 @@ class ExitTest(TestCase):
             eventually(lambda: not self.locks.check(name))
 
         self.do_at_once(check, [(n, *case) for n, case in PROGRAMS.items()])
+
+    def test_exit_releases_a_grant_that_was_not_read(self):
+        def check(name, program):
+            key = f"unread: {name}"
+            program = with_patient_exit(UNREAD_GRANT + program)
+            self.end(program, self.server.url, key)
+            self.assertEqual(list(self.locks.list(key)), [])
+
+        self.do_at_once(check, EXITS_AT_GRANT.items())
+
+    def test_normal_exit_sends_nothing_and_keeps_grants(self):
+        program = """
+import contextlib, os
+from holdfast_lock import Client, Locked, _sockets
+locks = Client(url)
+with locks.hold(key, exp=600):
+    pass
+locks.lock(key, exp=600)
+with contextlib.suppress(Locked):
+    locks.lock(key, wait=0.01)
+_sockets.Threads.ask = _sockets.Threads.send = lambda *_: os.write(2, b"sent")
+"""
+        _, errors = self.end(program, self.server.url, "normal exit")
+        self.assertEqual(errors, "")
+        self.assertTrue(self.locks.check("normal exit"))
 
     def test_new_threads_run_before_the_interpreter_finalizes(self):
         def check(name, program, _):
