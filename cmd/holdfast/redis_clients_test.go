@@ -149,6 +149,7 @@ func runIn(t *testing.T, dir, name string, args ...string) {
 	t.Helper()
 	command := exec.Command(name, args...)
 	command.Dir = dir
+	command.Env = append(command.Environ(), "CGO_ENABLED=0") // shares the build cache with make build
 	if out, err := command.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", command, err, out)
 	}

@@ -38,6 +38,8 @@ func TestRealClients(t *testing.T) {
 		t.Parallel()
 		program := filepath.Join(t.TempDir(), "valkeyrie")
 		build := exec.Command("go", "build", "-C", filepath.Join("testdata", "valkeyrie"), "-o", program, ".")
+		// Without cgo, the build shares its cache with make build.
+		build.Env = append(build.Environ(), "CGO_ENABLED=0")
 		if out, err := build.CombinedOutput(); err != nil { // without a time limit: the build cache may be cold
 			t.Fatalf("go build: %v\n%s", err, out)
 		}
