@@ -86,6 +86,20 @@ func (p *peerHealth) silence(id raft.ServerID) time.Duration {
 	return 0
 }
 
+// reachesQuorum reports whether the voters that have responded within pathSuspectAfter form a
+// quorum. It also returns true for a node that knows no voters yet.
+func (p *peerHealth) reachesQuorum() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	silent := 0
+	for _, v := range p.others {
+		if time.Since(v.lastResponse) > pathSuspectAfter {
+			silent++
+		}
+	}
+	return silent == 0 || p.voters-silent > p.voters/2
+}
+
 func formatNodes(away []UnreachableNode) string {
 	return strings.Join(lists.Map(away, UnreachableNode.String), ", ")
 }
