@@ -45,10 +45,16 @@ def _resolver() -> Callable[..., list[Any]]:
     gevent's getaddrinfo would leak the descriptors of an event loop in each.
     """
     resolver: Callable[..., list[Any]] = socket.getaddrinfo
-    monkey = sys.modules.get("gevent.monkey")
-    if monkey and not monkey.is_module_patched("threading"):
+    if gevent_uses_real_threads():
+        monkey = sys.modules["gevent.monkey"]
         resolver = monkey.get_original("socket", "getaddrinfo")
     return resolver
+
+
+def gevent_uses_real_threads() -> bool:
+    """Whether gevent is loaded, but has not turned threads into greenlets."""
+    monkey = sys.modules.get("gevent.monkey")
+    return bool(monkey and not monkey.is_module_patched("threading"))
 
 
 def addresses_in(found: list[Any]) -> list[str]:

@@ -47,6 +47,7 @@ class RestartTest(unittest.TestCase):
         with mock.patch("socket.getaddrinfo", resolve):
             with self.assertRaises(Lost):
                 with self.locks.hold("job", exp=2.5) as held:
+                    self.locks.close()  # or the keeper needs no new connection
                     heard = held.lost.wait(30)
                     told.set()
         self.assertTrue(heard)

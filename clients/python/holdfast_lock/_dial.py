@@ -1,0 +1,130 @@
+"""Opens connections without blocking, and without helper threads.
+
+A thread can therefore make handshakes while it waits for a response on its old
+connection. Each generator yields whenever it would block. Closing a generator
+cancels its work.
+"""
+
+import contextlib
+import os
+import selectors
+import socket
+import ssl
+import weakref
+from collections.abc import Callable, Generator
+from typing import Any, TypeVar
+
+from ._names import look_up
+from ._service import Service
+from ._wire import Response, Server
+
+T = TypeVar("T")
+Steps = Generator[None, None, T]
+
+_WOULD_BLOCK = BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError
+
+
+def addresses(
+    service: Service, server: Server, priority: bool
+) -> list[tuple[int, Any]]:
+    """Returns the address families and socket addresses of a server. The
+    caller must have refreshed the server's name, if it has one."""
+    name = service.names.get(server)
+    try:
+        found = name.result() if name else look_up(server)
+    except OSError:
+        if not priority or server.netloc not in service.peers:
+            raise
+        return [service.peers[server.netloc]]
+    return [(entry[0], entry[4]) for entry in found]
+
+
+def new_socket(service: Service, family: int, priority: bool) -> socket.socket:
+    """Returns a socket. With `priority`, it may come from the reserve."""
+    # Refill the reserve of spare sockets first, so that this connection does
+    # not take a file descriptor that the reserve needs.
+    service.reserve.refill()
+    return service.reserve.open(family) if priority else socket.socket(family)
+
+
+def new_selector() -> selectors.BaseSelector:
+    try:
+        return selectors.DefaultSelector()
+    except OSError:
+        # The default selector (epoll or kqueue) needs a file descriptor, and
+        # none is free. poll needs none.
+        return selectors.PollSelector()
+
+
+def connect(
+    service: Service, server: Server, priority: bool
+) -> Steps[socket.socket]:
+    """Connects to a server, and returns a non-blocking socket."""
+    if name := service.names.get(server):
+        name.refresh()
+        while name.poll():
+            yield
+    failure = OSError("the name has no address")
+    for family, address in addresses(service, server, priority):
+        try:
+            sock = new_socket(service, family, priority)
+            sock = yield from _establish(sock, server, address)
+        except OSError as error:
+            failure = error
+            continue
+        service.connected(server, family, address)
+        service.sockets.append(weakref.ref(sock, service.sockets.remove))
+        return sock
+    raise failure
+
+
+def exchange(
+    sock: socket.socket, request: bytes
+) -> Steps[tuple[Response, bytes]]:
+    """Sends an HTTP request, and returns the response and its body."""
+    while request:
+        sent = yield from _when_ready(sock.send, request)
+        request = request[sent:]
+    response, body = Response(), b""
+    while not response.ended:
+        body += response.feed((yield from _when_ready(sock.recv, 1 << 16)))
+    return response, body
+
+
+def _establish(
+    sock: socket.socket, server: Server, address: Any
+) -> Steps[socket.socket]:
+    """Makes the TCP and TLS handshakes. It closes `sock` if they fail."""
+    try:
+        sock.setblocking(False)
+        with contextlib.suppress(BlockingIOError):
+            sock.connect(address)
+        while not _is_writable(sock):
+            yield
+        if code := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(code, os.strerror(code))
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if server.tls:
+            sock = secure = server.tls.wrap_socket(
+                sock, server_hostname=server.name,
+                do_handshake_on_connect=False,
+            )
+            secure.setblocking(False)
+            yield from _when_ready(secure.do_handshake)
+        return sock
+    except BaseException:
+        sock.close()
+        raise
+
+
+def _is_writable(sock: socket.socket) -> bool:
+    with new_selector() as selector:
+        selector.register(sock, selectors.EVENT_WRITE)
+        return bool(selector.select(0))
+
+
+def _when_ready(operation: Callable[..., T], *arguments: Any) -> Steps[T]:
+    while True:
+        with contextlib.suppress(*_WOULD_BLOCK):
+            return operation(*arguments)
+        yield
