@@ -7,7 +7,7 @@ import socket
 import unittest
 from unittest import mock
 
-from holdfast_lock import AsyncClient, Client, Unavailable, _health
+from holdfast_lock import AsyncClient, Client, Unavailable, _health, _wire
 from holdfast_lock._registry import service_of
 
 from .harness import Proxy, Server, TestCase, answer_in, eventually_async
@@ -39,8 +39,8 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
         self.patch("_sockets.HEARTBEAT", 60)
         self.patch("_loops.HEARTBEAT", 60)
         self.patch("_flows.ask.__defaults__", (60,))
-        self.patch("_health.QUIET", 0.2)
-        for name in "STREAM", "HTTP_WAIT", "EVENTS":
+        self.patch("_watchdog.QUIET", 0.2)
+        for name in "HTTP_WAIT", "EVENTS":
             self.patch(f"_health.{name}", _health.Schedule(0.2, 1))
 
     def patch(self, name, value):
@@ -102,14 +102,13 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
         await asyncio.wait_for(self.call(locks.lock, self.key), 30)
 
     async def test_waiter_stays_with_a_server_that_responds_to_pings(self):
-        self.patch("_health.STREAM", _health.Schedule(0.2, 60))
+        self.patch("_watchdog.PING_INTERVAL", 0.1)
+        self.patch("_watchdog.PONG_TIMEOUT", 3)
         first, second = self.proxy(), self.proxy()
         async with self.waiting(self.client([first.url, second.url])):
-            first.forget()
-            accepted = first.accepted
-            await eventually_async(lambda: first.accepted > accepted + 2)
-            first.forgotten[0].set()
-        self.assertEqual(second.accepted, 0)
+            accepted = first.accepted, second.accepted
+            await asyncio.sleep(3.5)
+            self.assertEqual((first.accepted, second.accepted), accepted)
 
     async def test_waiter_stays_if_no_server_of_its_service_responds(self):
         stranger = Server()
@@ -124,13 +123,53 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
             first.running.set()
         self.assertEqual(self.current(locks), first.url)
 
-    async def test_only_server_gets_no_pings(self):
+    async def test_only_server_gets_no_http_pings(self):
+        self.patch("_watchdog.PONG_TIMEOUT", 60)
         only = self.proxy()
         async with self.waiting(self.client(only.url)):
             only.freeze()
             await asyncio.sleep(0.7)
             self.assertEqual(only.accepted, 1)
             only.running.set()
+
+    async def test_waiter_outlasts_silent_handshakes_at_a_load_balancer(self):
+        self.patch("_race.AFTER_SILENCE", (0.1,) * 7)
+        proxy = self.proxy()
+        async with self.waiting(self.client(proxy.url)):
+            proxy.ignores = 3
+            proxy.forget()
+            await eventually_async(lambda: was_reset(proxy))
+        self.assertEqual(len(proxy.ignored), 3)
+        for sock in proxy.ignored:  # the client has cancelled the handshakes
+            sock.settimeout(30)
+            while await asyncio.to_thread(sock.recv, 4096):
+                pass
+
+    async def test_waiter_that_moves_sends_no_cancellation(self):
+        """It would give up the request's queue position."""
+        encode = mock.Mock(wraps=_wire.encode)
+        self.patch("_sockets.encode", encode)
+        self.patch("_loops.encode", encode)
+        proxy = self.proxy()
+        async with self.waiting(self.client(proxy.url)):
+            proxy.forget()
+        ops = [call.args[0]["op"] for call in encode.call_args_list]
+        self.assertNotIn("cancel", ops)
+
+    async def test_waiter_races_after_a_rejected_handshake(self):
+        self.patch("_race.AFTER_REJECTION", (0.1,) * 7)
+        proxy = self.proxy()
+        proxy.rejects = 4  # each asks for a retry after 40 s
+        locks = self.client(proxy.url, patience=600)
+        call = self.call(locks.lock, self.key, wait=600)
+        await asyncio.wait_for(call, 30)
+
+    async def test_call_moves_to_the_winner_even_without_patience(self):
+        proxy = self.proxy()
+        locks = self.client(proxy.url, patience=0)
+        await self.call(locks.check, self.key)
+        proxy.forget()
+        await asyncio.wait_for(self.call(locks.lock, self.key), 30)
 
     async def test_request_that_times_out_is_reset(self):
         self.patch("_flows.ask.__defaults__", (0.5,))

@@ -57,6 +57,13 @@ class HandshakeTest(unittest.TestCase):
                 url = self.url_of(ClosingProxy(self.server.port))
                 self.assertFalse(check(kind, url, self.tls))
 
+    def test_race_opens_a_stream_with_tls(self):
+        proxy = Proxy(self.server.port)
+        locks = Client(self.url_of(proxy), tls=self.tls, patience=0)
+        locks.check("a")
+        proxy.forget()
+        self.assertFalse(locks.check("a"))
+
     def test_wrong_ca_or_scheme_is_not_retried(self):
         plain = Server()
         self.addCleanup(plain.remove)

@@ -4,9 +4,11 @@ import math
 import socket
 from unittest import mock
 
-from holdfast_lock import Client, _keeper, _keeper_stream, _sockets
-from holdfast_lock._race import Race
+from holdfast_lock import (
+    Client, _keeper, _keeper_stream, _race, _sockets, _watchdog,
+)
 from holdfast_lock._registry import service_of
+from holdfast_lock._service import Service
 
 from .harness import Proxy, Server, TestCase, eventually, extend_soon
 from .test_proxies import HTTPProxy
@@ -72,6 +74,7 @@ class StallTest(TestCase):
             proxy.ignores = 0
 
     def test_renewal_moves_to_the_replacement(self):
+        self.enterContext(mock.patch.object(_watchdog, "PONG_TIMEOUT", 60))
         proxy = self.proxy()
         held = self.hold(proxy)
         proxy.forget()
@@ -101,13 +104,53 @@ class StallTest(TestCase):
         await_renewal(held)
         await_renewal(held)
 
+    def test_race_continues_between_attempts(self):
+        self.enterContext(mock.patch.object(_race, "AFTER_SILENCE", [0.1] * 7))
+        proxy = self.proxy()
+        held = self.hold(proxy)
+        # The next attempt would come after 60 s.
+        self.enterContext(mock.patch.object(_keeper, "ROUND", 60))
+        held._lease.exp = 1800
+        proxy.ignores = 5
+        proxy.forget()
+        await_renewal(held)
+
+    def test_timeout_during_a_race_does_not_change_the_server(self):
+        self.enterContext(mock.patch.object(_watchdog, "QUIET", 0.01))
+        proxies = self.proxy(), self.proxy()
+        held = self.hold(*proxies)
+        for proxy in proxies:
+            proxy.freeze()
+        with (
+            mock.patch.object(_watchdog, "PONG_TIMEOUT", 0),
+            mock.patch.object(_keeper, "RESPONSE_TIMEOUT", 2),
+            mock.patch.object(Service, "attempt_failed") as attempt_failed,
+        ):
+            lease = held._lease
+            eventually(lambda: extend_soon(held.uid) or lease.renew_error)
+            for proxy in proxies:
+                proxy.running.set()
+            await_renewal(held)
+        attempt_failed.assert_not_called()
+
+    def test_first_handshake_that_times_out_starts_a_race(self):
+        self.enterContext(mock.patch.object(_race, "AFTER_SILENCE", [0.1] * 7))
+        self.enterContext(mock.patch.object(_keeper, "ROUND", 60))
+        proxy = self.proxy()
+        locks = Client(proxy.url)
+        with locks.hold("unlucky", exp=1800) as held:
+            locks.close()
+            proxy.ignores = 4
+            await_renewal(held)
+
     def test_stream_survives_a_batch_that_fills_the_socket_buffer(self):
+        self.enterContext(mock.patch.object(_watchdog, "PONG_TIMEOUT", 60))
         proxy = self.proxy()
         service = service_of(Client(proxy.url)._settings)
         link = _sockets.open_link(service, service.server, 30, True)
         self.addCleanup(link.close)
         link.sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 16)
-        race = Race(service, None)
+        race = _race.Race(service, None)
         proxy.freeze()
         calls = [("extend", {"uid": "u" * 200, "exp": 1})] * 1000
         while not link._unsent:
