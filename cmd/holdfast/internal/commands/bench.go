@@ -18,6 +18,7 @@ import (
 type Bench struct {
 	connect.Flags
 	bench.Load
+	connect.OwnerFlags
 	Conns  int                  `placeholder:"N" help:"Number of connections that the clients share, from 1 to --clients. (default: 1, or one per client with --http)"`
 	HTTP   bool                 `name:"http" help:"Send each operation as a separate HTTP request instead of over a WebSocket."`
 	Exp    time.Duration        `default:"30s" placeholder:"DURATION" help:"TTL of each lock, up to 24h. (default ${default})"`
@@ -54,6 +55,9 @@ func (c *Bench) Validate() error {
 }
 
 func (c *Bench) Run() error {
+	if err := c.ResolveUIDPrefix(); err != nil {
+		return err
+	}
 	if c.Conns == 0 {
 		c.Conns = 1
 		if c.HTTP {
@@ -103,7 +107,7 @@ func (c *Bench) measure(ctx context.Context, ask holdfast.Ask) (bench.Result, er
 	result, err := bench.Run(ctx, c.Load, func(i int, uid string) bench.Owner {
 		return &benchOwner{
 			locks: conns[i%len(conns)],
-			req:   holdfast.LockRequest{UID: uid, Keys: []holdfast.Ask{ask}, Exp: c.Exp, Wait: c.Wait},
+			req:   holdfast.LockRequest{UID: string(c.UIDPrefix) + uid, Keys: []holdfast.Ask{ask}, Exp: c.Exp, Wait: c.Wait},
 		}
 	})
 	result.Target = strings.Join(c.Servers(), ",")

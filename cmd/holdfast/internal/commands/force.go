@@ -45,7 +45,8 @@ owner's lock alone only if your access token has the "list" permission on the ke
 
 Use --uid-prefix to release all locks of a dead process. Automatically generated uids
 start with the host name and the process ID, as in web-1/47/. End the prefix with a
-slash. Otherwise, web-1/4 would match process 47 as well as process 4.
+slash. Otherwise, web-1/4 would match process 47 as well as process 4. If the
+owner was given a uid prefix, that prefix comes before the host name.
 
 With --uid-prefix, the command first lists the matching locks on stderr. On a
 terminal, it then asks you to confirm. The command does not release a lock that is

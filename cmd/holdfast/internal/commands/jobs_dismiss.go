@@ -27,13 +27,16 @@ func (c *Jobs) runDismiss() error {
 	if err := holdfast.ValidKey(key); err != nil {
 		return exit.UsageError("--dismiss: " + connect.Message(err))
 	}
+	if err := c.ResolveUIDPrefix(); err != nil {
+		return err
+	}
 	return c.Call(func(ctx context.Context, locks *client.Client) error {
 		err := c.requireOpenFailure(ctx, locks, key)
 		mayList := holdfast.ErrorCode(err) != holdfast.CodeForbidden
 		if err != nil && mayList {
 			return err
 		}
-		if err := recordDismissal(ctx, locks, key); err != nil {
+		if err := c.recordDismissal(ctx, locks, key); err != nil {
 			return err
 		}
 		if mayList {
@@ -80,12 +83,12 @@ func (c *Jobs) requireOpenFailure(ctx context.Context, locks *client.Client, key
 
 // recordDismissal briefly locks key with a note that names the user. It does not wait for a run in
 // progress, because it would then also dismiss that run's failure before anyone has seen it.
-func recordDismissal(ctx context.Context, locks *client.Client, key string) error {
+func (c *Jobs) recordDismissal(ctx context.Context, locks *client.Client, key string) error {
 	name := "user " + strconv.Itoa(os.Getuid())
 	if current, err := user.Current(); err == nil {
 		name = current.Username
 	}
-	uid := connect.NewUID(strconv.Itoa(os.Getpid()))
+	uid := c.NewUID(strconv.Itoa(os.Getpid()))
 	grant, err := locks.Lock(ctx, holdfast.LockRequest{
 		UID: uid, Keys: holdfast.Keys(key), Exp: dismissalTTL, Note: connect.ShortNote(jobs.DismissalNote("by " + name)),
 	})

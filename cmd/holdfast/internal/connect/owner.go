@@ -1,12 +1,17 @@
 package connect
 
 import (
+	"cmp"
 	"crypto/rand"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
 
 	"holdfast"
+	"holdfast/cmd/holdfast/internal/exit"
+	"holdfast/cmd/holdfast/internal/settings"
+	"holdfast/internal/access/clientenv"
 )
 
 // Environment variables through which "holdfast run" passes the lock owner to its command.
@@ -28,11 +33,43 @@ func OuterOwners() (owners []string) {
 	return owners
 }
 
-// NewUID returns a unique uid of the form HOST/PART/.../RANDOM, with one PART for each argument.
-func NewUID(parts ...string) string {
+// EnvUIDPrefix is the environment variable that supplies the default of --uid-prefix.
+const EnvUIDPrefix = "HOLDFAST_UID_PREFIX"
+
+// maxUIDPrefix is the maximum length of a uid prefix in bytes. It leaves room for the longest
+// generated uid, including the marker without which a server does not recognize a job's run.
+const maxUIDPrefix = 80
+
+// OwnerFlags holds the flags of every command that generates uids.
+type OwnerFlags struct {
+	UIDPrefix settings.NonEmpty `name:"uid-prefix" placeholder:"PREFIX" help:"Prefix for the uids that this command generates, at most 80 bytes. Set it if the access token is restricted to a uid prefix. [HOLDFAST_UID_PREFIX]"`
+}
+
+// ResolveUIDPrefix fills in UIDPrefix from the environment if the flag is not set, and validates
+// it. It must be called before a uid is generated.
+func (o *OwnerFlags) ResolveUIDPrefix() error {
+	prefix := cmp.Or(string(o.UIDPrefix), clientenv.Get(EnvUIDPrefix))
+	if prefix != "" && (len(prefix) > maxUIDPrefix || holdfast.ValidUID(prefix) != nil) {
+		return exit.UsageError(fmt.Sprintf("--uid-prefix, %s: must be at most %d bytes of UTF-8, without control characters", EnvUIDPrefix, maxUIDPrefix))
+	}
+	o.UIDPrefix = settings.NonEmpty(prefix)
+	return nil
+}
+
+// SuggestUIDPrefix adds the remedy to a result of [ExitError] that says that the access token may
+// not use a generated uid. It returns any other error, or nil, unchanged.
+func SuggestUIDPrefix(err error) error {
+	if err == nil || exit.Status(err) != exit.Rejected || !strings.HasPrefix(err.Error(), `uid "`) {
+		return err
+	}
+	return exit.With(exit.Rejected, err.Error()+"; set --uid-prefix or "+EnvUIDPrefix+" to that prefix")
+}
+
+// NewUID returns the uid prefix followed by HOST/PART/.../RANDOM, with one PART for each argument.
+func (o *OwnerFlags) NewUID(parts ...string) string {
 	host, err := os.Hostname()
 	if err != nil || holdfast.ValidUID(host) != nil {
 		host = "unknown"
 	}
-	return strings.Join(append(append([]string{host[:min(len(host), 128)]}, parts...), rand.Text()), "/")
+	return string(o.UIDPrefix) + strings.Join(append(append([]string{host[:min(len(host), 128)]}, parts...), rand.Text()), "/")
 }
