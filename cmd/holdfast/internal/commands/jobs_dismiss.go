@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/user"
 	"strconv"
+	"strings"
 	"time"
 
 	"holdfast"
@@ -94,6 +95,9 @@ func (c *Jobs) recordDismissal(ctx context.Context, locks *client.Client, key st
 	})
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked {
 		return exit.With(exit.NotAcquired, fmt.Sprintf("%q is locked, probably by a run in progress; nothing was dismissed, so try again when the key is free", key))
+	}
+	if holdfast.ErrorCode(err) == holdfast.CodeForbidden && strings.HasPrefix(connect.Message(err), "key ") {
+		return exit.With(exit.Rejected, connect.Message(err)+`; dismissing a failure requires an access token with the "lock" permission on the key, such as the job's own token`)
 	}
 	if err != nil {
 		return err
