@@ -38,3 +38,29 @@ func TestRunAfterAFailureIsShownAsARerun(t *testing.T) {
 		t.Errorf("got %q, want %q and the machine", row, want)
 	}
 }
+
+func TestOutcomeAndTimeAreTheLastToBeShortened(t *testing.T) {
+	started := time.Now().Add(-48 * time.Hour)
+	var all []holdfast.Job
+	for _, machine := range []string{"warehouse-nightly-export-29540280-x7k2p", "ip-10-0-3-7.eu-central-1.compute.internal"} {
+		run := holdfast.JobRun{
+			Key: "analytics/warehouse/nightly-export/2026-03-02", Outcome: holdfast.JobFailed, Failure: "status 124",
+			Machine: machine, From: started, Duration: 8 * time.Minute,
+		}
+		all = append(all, holdfast.Job{Name: "analytics/warehouse/nightly-export", Health: holdfast.HealthFailed, Last: run, LastFailure: &run})
+	}
+	for width, wanted := range map[int][]string{
+		40:  {"failed ("},
+		50:  {"failed (status 124)"},
+		80:  {"failed (status 124)", "x7k2p", "ip-10-0-3-7"},
+		120: {"failed (status 124)", "x7k2p", "ip-10-0-3-7", "8m0s", all[0].Name},
+	} {
+		lines := onTerminalOfWidth(t, width, func() error { return new(Jobs).print(all) })
+		screen := strings.Join(lines, "\n")
+		for _, want := range append(wanted, started.Format("01-02 15:04:05")) {
+			if !strings.Contains(screen, want) || utf8.RuneCountInString(lines[1]) > width {
+				t.Errorf("got:\n%s\nwant at most %d columns that include %q", screen, width, want)
+			}
+		}
+	}
+}
