@@ -50,18 +50,18 @@ func (c *Show) Run() error {
 		}
 		isFree := len(lock.Holders)+len(lock.Waiters) == 0
 		switch {
-		case !isFree && output.StdoutIsTerminal():
+		case !isFree && c.Human():
 			err = c.printFields(&lock)
 			defer suggestRelease(&lock)
 		case !isFree:
 			err = printLocks(c.TableFlags, []holdfast.Lock{lock})
-		case output.StdoutIsTerminal():
+		case c.Human():
 			fmt.Println("free")
 		default:
 			say("%q is free", c.Key)
 		}
 		latest, failure := c.printLatest(ctx, locks, isFree)
-		if told := explainLock(ctx, locks, &lock); !told && latest != "" {
+		if told := c.explainLock(ctx, locks, &lock); !told && latest != "" {
 			say("%s", output.Printable(latest))
 		}
 		return errors.Join(err, failure)
@@ -71,7 +71,7 @@ func (c *Show) Run() error {
 // explainLock prints remarks about the lock to stderr. They say whether the job that uses the key
 // is done, and when the holders last renewed their locks. It returns true if it has printed the
 // result of the job's last run.
-func explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock) bool {
+func (c *Show) explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock) bool {
 	explained := explainDone(ctx, locks, lock.Key)
 	if stats.RecordsJob(lock.Key) {
 		return explained
@@ -80,7 +80,7 @@ func explainLock(ctx context.Context, locks *client.Client, lock *holdfast.Lock)
 		uid := lock.Waiters[0].UID
 		say("the key has no holder; %q is first in the queue, but is still waiting for other keys; see holdfast ls --uid %q", uid, uid)
 	}
-	if output.StdoutIsTerminal() {
+	if c.Human() {
 		return explained // printFields has shown the renewals
 	}
 	for _, h := range lock.Holders {
@@ -146,7 +146,7 @@ func (c *Show) printLatest(ctx context.Context, locks *client.Client, isFree boo
 		latest = rows[0].describeEnd()
 	}
 	rows = slices.DeleteFunc(rows, func(r historyRow) bool { return r.End == "" })
-	if len(rows) > 0 && output.StdoutIsTerminal() {
+	if len(rows) > 0 && c.Human() {
 		fmt.Printf("\nrecent history%s:\n", coverageSuffix(history, period{coverage: covered}))
 		rows = rows[:min(len(rows), lastEntries)]
 		t := historyTable(c.TableFlags, rows, c.Key)
