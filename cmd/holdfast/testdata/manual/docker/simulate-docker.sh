@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # docker runs the binary as a local process. Each volume is a directory, and the container's paths
 # are translated only if a volume is mounted there.
 docker() {

@@ -28,8 +28,7 @@ holdfast cert ca --dir api
 holdfast cert server --dir api server 127.0.0.1 127.0.0.2 127.0.0.3
 holdfast cert ca --dir peers
 holdfast cert peer --dir peers peer 127.0.0.1 127.0.0.2 127.0.0.3
-holdfast token new --auth-file auth.json --grant =list node >node.token
-holdfast token new --auth-file auth.json --grant =lock,check,list backup >backup.token
+grep -o 'holdfast token new .*>.*' "$SOURCE/docs/high-availability.md" | sh
 cp auth.json api/ca.pem api/server*.pem peers/peer*.pem etc/holdfast
 cp peers/ca.pem etc/holdfast/peer-ca.pem
 export HOLDFAST_CA=api/ca.pem HOLDFAST_TOKEN=$(cat backup.token)
