@@ -17,7 +17,7 @@ func TestNavigationBetweenViews(t *testing.T) {
 	s.lock("earlier-owner", "", "released")()
 	s.lock("u", "", "held")
 	p := s.browse(desktop).waitLive()
-	p.wantShown("version", "v1.1.0")
+	p.wantShown("version", "v1.3.0")
 	p.wantText(`[...document.querySelectorAll(".about a")].map((a) => a.href).join(" ")`, s.url("/openapi.yaml")+" "+s.url("/metrics"))
 	for _, view := range []struct{ link, section, text, title string }{
 		{"nav-jobs", "jobs", "No jobs have run yet", "Jobs · Holdfast"},
@@ -78,4 +78,26 @@ func TestHeaderShowsTheHealthOfTheCluster(t *testing.T) {
 	if len(lamps) != 3 {
 		t.Errorf("got the lamp colors %v, want a different one for each state", lamps)
 	}
+}
+
+func TestPageOpenedWithoutAQuorumSaysNoLeader(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	const problem = "there is no leader: 2 of 3 nodes are needed"
+	s := serve(t, func(next http.Handler) http.Handler {
+		next = answering(`{"cluster":"c","id":"n1","term":3,"applied":7,"problem":"`+problem+`","nodes":[{"id":"n1","peer":"a:1","role":"follower","lag":0}]}`)(next)
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/locks" {
+				refuse(w, http.StatusServiceUnavailable, `{"error":"unavailable","message":"`+problem+`"}`)
+				return
+			}
+			next.ServeHTTP(w, r)
+		})
+	})
+	p := s.browse(desktop)
+	p.wantShown("banner", "No data has been loaded")
+	p.wantShown("state", "No leader")
+	p.wantShown("cluster", "No leader: 2 of 3 nodes are needed")
+	s.down()
+	p.wantShown("state", "Stale")
 }

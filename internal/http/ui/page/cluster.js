@@ -33,7 +33,7 @@ function problemOf({ leader, nodes }) {
 
 function draw({ id, leader, term, applied, nodes, problem }) {
   $("cluster").hidden = false;
-  const led = leader ? `Leader: ${leader}` : problem ? `No leader: ${problem}` : "No leader";
+  const led = leader ? `Leader: ${leader}` : problem ? `No leader: ${problem.replace(/^there is no leader: /, "")}` : "No leader";
   say($("cluster-facts"), `${led} · Connected to ${id}\nTerm ${number(term)} · Applied index ${number(applied)}`);
   reconcile($("nodes"), nodes, (node) => node.id, makeNode, (element, node) => {
     const [name, role, lag, api] = element.children;

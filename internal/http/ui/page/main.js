@@ -120,8 +120,9 @@ function judge() {
     say($("state-text"), "Reconnecting");
   } else if (stale === true) {
     const out = trouble instanceof LoggedOut;
+    const isLeaderless = health?.level === "down" && refused?.status === 503; // the server itself still responds
     const what = fresh ? `This data is from ${timeOfDay(fresh)} and may be out of date` : "No data has been loaded";
-    show("stale", "Stale", `${what}: ${words(trouble)}.${out ? "" : " Retrying."}`, out);
+    show("stale", isLeaderless ? health.text : "Stale", `${what}: ${words(trouble)}.${out ? "" : " Retrying."}`, out);
   }
 }
 
@@ -216,7 +217,7 @@ document.addEventListener("visibilitychange", refresh);
 header.refresh();
 cluster.start((problem) => {
   health = problem;
-  if (fresh) judge();
+  if (fresh || stale) judge();
 });
 contention.start();
 latest.start();
