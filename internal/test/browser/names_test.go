@@ -44,6 +44,45 @@ func TestNameOfAnOwnerKeepsItsHostAndProcess(t *testing.T) {
 	}
 }
 
+func TestTablesShowWhatTellsReplicasApart(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	const pod, unique = "gitlab-runner-checkout-production-7d9f8b6c54-", "/MMENJTNMRF5WBYLTDO4R6LEJSR"
+	owners := map[string]string{ // by the text that must be visible
+		"q2lzn/47":    pod + "q2lzn/47" + unique,
+		"wmwmw":       pod + "wmwmw" + unique,
+		"zt8wq":       "redis-client/" + pod + "zt8wq/9f2c41d07ab3",
+		"er-12/1":     "billing/warehouse-nightly-export-worker-12/1" + unique,
+		"ip-10-0-3-7": "ip-10-0-3-7.eu-central-1.compute.internal/7161" + unique,
+	}
+	s := serve(t)
+	for key, uid := range owners {
+		s.lock(uid, "", key)
+	}
+	p := s.browse(screen{width: 1360, height: 860}).waitLive()
+	p.js(`window.isShown = (cell, text) => {
+		const nodes = document.createTreeWalker(cell, NodeFilter.SHOW_TEXT);
+		while (nodes.nextNode()) {
+			const start = nodes.currentNode.data.indexOf(text);
+			if (start < 0 || nodes.currentNode.parentElement.matches(".stem")) continue;
+			const range = new Range();
+			range.setStart(nodes.currentNode, start);
+			range.setEnd(nodes.currentNode, start + text.length);
+			const { width, right } = range.getBoundingClientRect();
+			return width > 0 && right <= cell.getBoundingClientRect().right + 1;
+		}
+		return false;
+	}`)
+	for link, cells := range map[string]string{"nav-locks": ".lock .first", "nav-history": ".entry > .owner"} {
+		p.js(`document.getElementById("` + link + `").click()`)
+		for text, uid := range owners {
+			cell := fmt.Sprintf(`[...document.querySelectorAll(%q)].find((cell) => isShown(cell, %q))`, cells, text)
+			p.want(cell+` !== undefined`, "true")
+			p.wantText(`getSelection().selectAllChildren(`+cell+`), getSelection().toString()`, uid)
+		}
+	}
+}
+
 func TestInvisibleCharactersAreLabelledAndCopiedAsTheyAre(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)

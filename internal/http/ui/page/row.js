@@ -5,7 +5,7 @@ import { queueLength } from "./ask.js";
 import { h, mark, reconcile, say } from "./dom.js";
 import { count, number } from "./format.js";
 import * as lives from "./lives.js";
-import { fittedKey, jobOf, visible } from "./names.js";
+import { fittedKey, fittedOwner, jobOf, visible } from "./names.js";
 import { isOverdue } from "./order.js";
 import { modeOf, ownerLink, sayNote, showHolders, showWaiters } from "./owners.js";
 
@@ -92,7 +92,7 @@ export function updateRow(row, lock, filter) {
   mark(row, "contended", queued > 0);
   row.querySelector(".open").href = address.ofKey(key, filter.uid);
   say(row.querySelector(".tag"), !first ? "" : jobOf(key) ? "done" : first.mode === "shared" ? "shared" : "");
-  reconcile(row.querySelector(".first"), first ? [first] : [], ({ uid }) => uid, ({ uid }) => ownerLink(uid));
+  reconcile(row.querySelector(".first"), first ? [first] : [], ({ uid }) => uid, ({ uid }) => ownerLink(uid, fittedOwner));
   say(row.querySelector(".others"), lock.gone ? "no longer listed" : !first ? "not held" : holders.length > 1 ? `+${number(holders.length - 1)}` : "");
   if (first) lives.show(row, first, { isDone: jobOf(key) !== "", isBrief: true });
   else lives.clear(row);
