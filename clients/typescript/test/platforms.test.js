@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { hostname, tmpdir } from "node:os";
 import { delimiter, join, relative } from "node:path";
 import { after, before, suite, test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -71,6 +71,14 @@ suite("platforms", { timeout: 2 * patience }, () => {
       assert.equal(await run(join(modules, path), [...args, "program.cjs", url]), "false\n");
     });
   }
+
+  withInstalled("Deno", "Deno needs only the permission for the network", async (t, modules) => {
+    const deno = join(modules, packages.Deno.replace(/@[^@]*$/, ""), "deno");
+    const { url } = await serve(t);
+    for (const [flags, host] of [[[], "node"], [["--deny-sys"], "node"], [["--allow-sys=hostname"], hostname()]]) {
+      assert.equal(await run(deno, ["run", "--allow-net", ...flags, "host.mjs", url]), `${host}\n`);
+    }
+  });
 
   for (const name of ["npm 10", "npm 12"]) {
     withInstalled(name, `the documented installation from a fresh clone, with ${name}`, async (t, modules) => {
