@@ -2,7 +2,6 @@ import { sleep } from "./clock.js";
 import { HoldfastError } from "./error.js";
 import type { Hold } from "./hold.js";
 import type { Ask, HoldOptions, Keys } from "./types.js";
-import { newUID } from "./uid.js";
 
 /** One of several slots, such as GPUs, ports or worker ids. */
 export interface Slot {
@@ -24,10 +23,10 @@ export async function acquireSlot(
   acquire: (keys: Keys, options: HoldOptions) => Promise<Hold>,
   key: string,
   slots: number,
-  options: HoldOptions,
+  options: HoldOptions & { uid: string },
 ): Promise<Slot> {
   if (!Number.isSafeInteger(slots) || slots < 1) throw new HoldfastError("invalid", "slots: must be a positive whole number");
-  const { signal, uid = newUID() } = options;
+  const { signal, uid } = options;
   const seatAsk: Ask = { key, mode: "shared", limit: slots };
   const began = performance.now();
   const left = () => {

@@ -32,11 +32,11 @@ export async function serve(t, ...args) {
 }
 
 /** Returns a new access token with this right, and the auth file for the server. */
-export function newToken(t, grant) {
+export function newToken(t, grant, ...flags) {
   const directory = mkdtempSync(join(tmpdir(), "holdfast-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const file = join(directory, "auth.json");
-  const args = ["token", "new", "--auth-file", file, "--grant", grant, "test"];
+  const args = ["token", "new", "--auth-file", file, "--grant", grant, ...flags, "test"];
   const token = execFileSync(globalThis.process.env.HOLDFAST_TEST_SERVER, args, { cwd: directory, encoding: "utf8" });
   return { token: token.trim(), file };
 }

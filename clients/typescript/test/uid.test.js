@@ -1,6 +1,8 @@
 // The uids that the client generates.
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
+import { Holdfast, Path } from "holdfast-client";
+import { newToken, serve } from "./server.js";
 
 let copies = 0;
 
@@ -38,4 +40,44 @@ suite("generated uids", { timeout: 120_000 }, () => {
       assert.notEqual(processes[1].newRunUID(), runUID);
     });
   }
+});
+
+suite("uidPrefix", { timeout: 120_000 }, () => {
+  test("lets every call work with a restricted access token", async (t) => {
+    const { token, file } = newToken(t, "=lock,check,list", "--uid", "billing-");
+    const { url } = await serve(t, "--auth-file", file);
+    const holdfast = new Holdfast(url, { token, uidPrefix: "billing-" });
+    const options = { exp: 60_000 };
+    const ownerOf = async (key) => (await holdfast.get(key)).holders[0].uid;
+    const generated = /^billing-[\w.-]+\/\d+\/[0-9a-f]{20}$/;
+
+    assert.match((await holdfast.lock("lock", options)).uid, generated);
+    assert.match(await holdfast.withLock(new Path("tree/", "file"), options, () => ownerOf("tree/file")), generated);
+    const { hold } = await holdfast.slot("slot", 2, options);
+    await hold.unlock();
+    assert.match(hold.uid, generated);
+    const election = holdfast.election("leader", options);
+    await election.campaign();
+    assert.match(await ownerOf("leader"), generated);
+    await election.resign();
+    assert.match(await holdfast.once("job", { done: 60_000 }, () => ownerOf("job")), /^billing-.*\/once-[0-9a-f]{20}$/);
+    assert.equal(await holdfast.check("job/done"), true);
+    await assert.rejects(new Holdfast(url, { token }).lock("other client"), { code: "forbidden" });
+  });
+
+  test("does not change a uid that the program has chosen", async (t) => {
+    const holdfast = new Holdfast((await serve(t)).url, { uidPrefix: "billing-" });
+    assert.equal((await holdfast.lock("x", { uid: "mine" })).uid, "mine");
+    const { hold } = await holdfast.slot("slot", 2, { uid: "mine", exp: 60_000 });
+    await hold.unlock();
+    assert.equal(hold.uid, "mine");
+  });
+
+  test("is validated by the constructor", () => {
+    const create = (uidPrefix) => new Holdfast("http://127.0.0.1:1", { uidPrefix });
+    for (const valid of [undefined, "", "🔑".repeat(20)]) create(valid);
+    for (const invalid of [7, "billing-\n", "\ud83d", "é".repeat(41)]) {
+      assert.throws(() => create(invalid), { name: "TypeError", message: /^uidPrefix: / });
+    }
+  });
 });
