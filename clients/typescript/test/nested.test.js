@@ -87,6 +87,18 @@ suite("nested requests", { timeout: 120_000 }, () => {
     await hold.unlock();
   });
 
+  test("of lock are rejected only if they would wait for the work whose signal they have", async (t) => {
+    const holdfast = new Holdfast((await serve(t)).url);
+    let later;
+    await holdfast.withLock("x", { exp: 60_000 }, async (signal) => {
+      await assert.rejects(holdfast.lock("x", { signal, wait: 1_000 }), { code: "deadlock" });
+      await assert.rejects(holdfast.lock("x", { signal }), { code: "locked" });
+      later = holdfast.lock("x", { wait: 60_000 });
+      await untilWaiting(holdfast, "x", 1);
+    });
+    assert.equal((await later).tokens[0].key, "x");
+  });
+
   test("may wait for another owner of a limited key", async (t) => {
     const { url } = await serve(t);
     const [outer, inner] = [new Holdfast(url), new Holdfast(url)];
