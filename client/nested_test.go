@@ -95,6 +95,47 @@ func TestNestedLocksInOppositeOrdersAreRefused(t *testing.T) {
 	})
 }
 
+func TestLockInsideAHoldDetectsDeadlocks(t *testing.T) {
+	for name, test := range map[string]struct {
+		uid, key string
+		wait     time.Duration
+		detach   bool
+		want     holdfast.Code
+	}{
+		"cycle":            {"inner", "b", time.Minute, false, holdfast.CodeDeadlock},
+		"own key":          {"inner", "a", time.Minute, false, holdfast.CodeDeadlock},
+		"no wait":          {"inner", "a", 0, false, holdfast.CodeLocked},
+		"detached cycle":   {"inner", "b", time.Minute, true, holdfast.CodeLocked},
+		"detached own key": {"inner", "a", time.Minute, true, holdfast.CodeLocked},
+		"same owner":       {"outer", "a", time.Minute, false, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, w *world) {
+				other := make(chan error, 1)
+				err := w.client.Do(t.Context(), holdfast.Keys("a"), func(ctx context.Context, _ []holdfast.Token) error {
+					go func() {
+						other <- w.client.Do(t.Context(), holdfast.Keys("b"), func(ctx context.Context, _ []holdfast.Token) error {
+							return w.client.Do(ctx, holdfast.Keys("a"), func(context.Context, []holdfast.Token) error { return nil })
+						})
+					}()
+					time.Sleep(time.Second) // by now the other work holds b and waits for a
+					if test.detach {
+						ctx = context.WithoutCancel(ctx)
+					}
+					_, err := w.client.Lock(ctx, holdfast.LockRequest{UID: test.uid, Keys: holdfast.Keys(test.key), Wait: test.wait})
+					return err
+				}, client.UID("outer"))
+				if holdfast.ErrorCode(err) != test.want || test.want == "" && err != nil {
+					t.Errorf("Lock returned %v; want the code %q", err, test.want)
+				}
+				if err := <-other; err != nil {
+					t.Errorf("the other work returned %v; want no error", err)
+				}
+			})
+		})
+	}
+}
+
 // ownContext is a context as of a web framework: its parent is in a field.
 type ownContext struct{ parent context.Context }
 

@@ -27,6 +27,9 @@ import (
 // which is 1 s unless configured otherwise. A retried request waits only for the remainder of
 // req.Wait.
 //
+// If ctx is derived from the context of a hold, a request that waits is nested in that hold. As
+// with [Client.Do], it fails with CodeDeadlock if the wait could never end.
+//
 // If ctx is done before the keys are granted, the client withdraws the request, so that it leaves
 // no keys locked. This does not release keys that another call with the same uid was granted. If
 // the server does not respond, Lock returns 0.1 s after a deadline or 2 s after a cancellation, and
@@ -43,7 +46,7 @@ func (c *Client) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.G
 	if c.owners.retainedCount.Load() > 0 {
 		defer c.endLock(req.UID, c.owners.beginLock(req.UID, req.Keys))
 	}
-	grant, outcome, err := c.lock(ctx, named)
+	grant, outcome, err := c.lockNested(ctx, named)
 	if c.owners.retainedCount.Load() > 0 {
 		c.owners.granted(req.UID, grant.Tokens)
 	}
@@ -61,6 +64,17 @@ func (c *Client) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.G
 		c.observer.Observe(ctx, e)
 	}
 	return grant, err
+}
+
+// lockNested is like lock, but includes the holds that enclose ctx in deadlock detection.
+func (c *Client) lockNested(ctx context.Context, req holdRequest) (holdfast.Grant, rpc.Outcome, error) {
+	if req.Wait > 0 && outerHold(ctx) != nil {
+		if err := c.checkNested(ctx, &req.LockRequest); err != nil {
+			return holdfast.Grant{}, rpc.Outcome{}, err
+		}
+		req.Within = c.outerOwners(ctx, req.UID, req.Within)
+	}
+	return c.lock(ctx, req)
 }
 
 // lock sends a lock request, after completing any earlier unlocks of the same keys by the same
