@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"log"
 	"net/url"
+	"regexp"
 	"slices"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
 )
+
+// controls matches characters that an error message must escape.
+var controls = regexp.MustCompile(`[\p{Cc}\x{2028}-\x{202e}]`)
 
 // sendText decodes the percent-encoded text and note, and passes them through every client method,
 // over both the stream and plain HTTP. It reports whether they came back unchanged.
@@ -68,6 +72,7 @@ func roundTrip(text, note string, plain bool) error {
 	expect("Lock of another owner", err, nil, refused && slices.ContainsFunc(refusal.Blockers, func(b holdfast.Blocker) bool {
 		return isOurs(b.Key, b.UID, b.Note)
 	}))
+	expect("Error of that rejection", err, nil, !controls.MatchString(fmt.Sprint(err)))
 	locked, err := locks.Check(ctx, []string{text})
 	expect("Check", locked, err, locked)
 	lock, err := locks.Get(ctx, text)

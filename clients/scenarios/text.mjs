@@ -14,8 +14,9 @@ export async function roundTrip(holdfast, text, note) {
   const { value: leader } = await leaders.next();
   assert.deepEqual([text, leader.uid, leader.note], ours);
   await leaders.return();
-  const { blockers } = await holdfast.lock(text, { within: [text] }).catch((error) => error);
+  const { blockers, message } = await holdfast.lock(text, { within: [text] }).catch((error) => error);
   assert.deepEqual([blockers[0].key, blockers[0].uid, blockers[0].note], ours);
+  assert.doesNotMatch(message, /[\p{Control}\u2028-\u202e]/u);
   assert.equal(await holdfast.check(text), true);
   assert.deepEqual(holderOf(await holdfast.get(text)), ours);
   assert.deepEqual((await holdfast.list({ prefix: text, uid: text, search: text })).locks.map(holderOf), [ours]);

@@ -1,6 +1,7 @@
 """Passes unusual text through every call of the Python client: see run.py."""
 
 import asyncio
+import re
 from contextlib import aclosing
 
 from holdfast_lock import AsyncClient, Lock, Locked
@@ -37,6 +38,8 @@ async def round_trip(text: str, note: str) -> None:
     except Locked as refusal:
         (blocker,) = refusal.blockers
         expect_ours("a second lock", blocker.key, blocker.uid, blocker.note)
+        if re.search(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e]", str(refusal)):
+            raise AssertionError(f"control characters in {str(refusal)!r}")
     else:
         raise AssertionError("a second lock was granted")
     expect("check", await locks.check(text), True)

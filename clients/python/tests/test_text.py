@@ -36,6 +36,20 @@ async def result(value):
 
 
 class CharactersTest(TestCase, unittest.IsolatedAsyncioTestCase):
+    async def test_locked_escapes_only_control_characters(self):
+        ordinary = 'C:\\été "日本語"\u00a0\N{WOMAN}\u200d\N{ROCKET}'
+        controls = "\r\n\x1b[2J\x9b\u2028\u202e"
+        key, note = "escaped\u2028", ordinary + controls
+        owner = Client(self.server.url, uid_prefix="\u202e")
+        owner.lock(key, note=note, exp=600)
+        for kind in Client, AsyncClient:
+            with self.assertRaises(Locked) as raised:
+                await result(kind(self.server.url).lock(key))
+            text = str(raised.exception)
+            self.assertIn(rf"({ordinary}\r\n\x1b[2J\x9b\u2028\u202e)", text)
+            self.assertIn(r'"escaped\u2028" is held by "\u202e', text)
+            self.assertEqual(raised.exception.blockers[0].note, note)
+
     async def test_text_passes_through_every_call(self):
         proxy = HTTPProxy(self.server.port)
         self.addCleanup(proxy.close)

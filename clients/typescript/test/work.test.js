@@ -259,16 +259,16 @@ suite("work", { timeout: 120_000 }, () => {
     assert.ok(asked.includes("/lock x/done"), `${asked}`);
   });
 
-  test("a job says for whom it waits", async (t) => {
+  test("a job says for whom it waits, and escapes control characters", async (t) => {
     const holdfast = new Holdfast((await serve(t)).url);
-    const hold = await holdfast.hold("x", { uid: "me", note: "by hand", exp: 86_400_000 });
+    const hold = await holdfast.hold("x", { uid: "me\u202e", note: "by hand\n\x1b[2J été", exp: 86_400_000 });
     const warned = warnings(t);
     t.mock.timers.enable({ apis: ["setTimeout"] });
     const job = holdfast.once("x", { done: 1_000 }, () => "done");
     t.mock.timers.tick(10_000);
     t.mock.timers.reset();
     await until(() => warned.length > 0);
-    assert.equal(warned[0], 'job "x" is waiting for the lock, which is held by me (by hand)');
+    assert.equal(warned[0], 'job "x" is waiting for the lock, which is held by me\\u202e (by hand\\n\\u001b[2J été)');
     await hold.unlock();
     assert.equal(await job, "done");
   });
