@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,6 +38,10 @@ func main() {
 			go (&work{name: name}).sendText(words[2], words[3])
 			continue
 		}
+		if verb == "lock" || verb == "upgrade" {
+			go works[name].requestInside(locks, verb, words[2])
+			continue
+		}
 		if verb != "hold" && verb != "once" {
 			works[name].do(verb)
 			continue
@@ -46,7 +51,11 @@ func main() {
 		w.giveUp = cancel
 		works[name] = w
 		if verb == "hold" {
-			go w.hold(ctx, locks, words[2], w.options(words[3:], works))
+			keys := holdfast.Keys(words[2])
+			if slices.Contains(words[3:], "mode=shared") {
+				keys[0].Mode = holdfast.Shared
+			}
+			go w.hold(ctx, locks, keys, w.options(words[3:], works))
 		} else {
 			go w.once(ctx, locks, words[2], milliseconds(words[3]), w.options(words[4:], works))
 		}
@@ -91,8 +100,8 @@ func (w *work) sayRejected(err error) {
 	}
 }
 
-func (w *work) hold(ctx context.Context, locks *client.Client, key string, options []client.Option) {
-	held, err := locks.Hold(ctx, holdfast.Keys(key), options...)
+func (w *work) hold(ctx context.Context, locks *client.Client, keys []holdfast.Ask, options []client.Option) {
+	held, err := locks.Hold(ctx, keys, options...)
 	if err != nil {
 		w.sayRejected(err)
 		return
@@ -103,6 +112,37 @@ func (w *work) hold(ctx context.Context, locks *client.Client, key string, optio
 	if errors.Is(held.Err(), client.ErrLost) {
 		w.say("lost")
 	}
+}
+
+// requestInside runs the command "lock" or "upgrade" inside the work of w's hold.
+func (w *work) requestInside(locks *client.Client, verb, key string) {
+	held := <-w.held
+	w.held <- held
+	uid, keys := "inside-"+w.name, holdfast.Keys(key)
+	var err error
+	if verb == "lock" {
+		_, err = locks.Lock(held.Context(), holdfast.LockRequest{UID: uid, Keys: keys, Wait: 10 * time.Minute})
+	} else {
+		err = upgrade(held.Context(), locks, uid, key)
+	}
+	if err != nil {
+		w.sayRejected(err)
+		return
+	}
+	w.say("granted")
+}
+
+// upgrade locks key in shared mode, upgrades the lock and releases it.
+func upgrade(ctx context.Context, locks *client.Client, uid, key string) error {
+	reader, err := locks.Hold(ctx, []holdfast.Ask{{Key: key, Mode: holdfast.Shared}}, client.UID(uid))
+	if err != nil {
+		return err
+	}
+	writer, err := locks.Hold(ctx, holdfast.Keys(key), client.UID(uid))
+	if err != nil {
+		return errors.Join(err, reader.Unlock(ctx))
+	}
+	return writer.Unlock(ctx)
 }
 
 var errFailed = errors.New("the job has failed")

@@ -15,11 +15,12 @@ const say = (name, word) => console.log(name, word);
 function begin(name, words) {
   const work = { stop: new AbortController() };
   works.set(name, work);
-  const { exp = "10000", wait, within } = Object.fromEntries(words.map((word) => word.split("=")));
+  const { exp = "10000", wait, within, mode } = Object.fromEntries(words.map((word) => word.split("=")));
   const options = {
     exp: Number(exp),
     ...(wait && { wait: Number(wait) }),
     ...(within && { within: [works.get(within).hold.uid] }),
+    ...(mode && { mode }),
     signal: work.stop.signal,
   };
   return { work, options };
@@ -39,6 +40,22 @@ async function hold(name, key, words) {
     if (work.hold.over.code === "lost") say(name, "lost");
   });
   say(name, "held"); // from now on, the process may be paused
+}
+
+/** Runs the command `lock` or `upgrade` inside the work of a hold. */
+async function requestInside(name, verb, key, { signal }) {
+  try {
+    if (verb === "lock") {
+      await holdfast.lock(key, { wait: 600_000, signal });
+    } else {
+      const options = { uid: `inside-${name}`, signal };
+      const reader = await holdfast.hold(key, { ...options, mode: "shared" });
+      await holdfast.withLock(key, options, () => {}).finally(() => reader.unlock());
+    }
+    say(name, "granted");
+  } catch (error) {
+    say(name, refusal(error));
+  }
 }
 
 async function once(name, key, done, words) {
@@ -101,6 +118,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   const work = works.get(name);
   if (verb === "hold") void hold(name, key, words);
   if (verb === "once") void once(name, key, words[0], words.slice(1));
+  if (verb === "lock" || verb === "upgrade") void requestInside(name, verb, key, work.hold);
   if (verb === "finish") work.finish();
   if (verb === "finish-late") work.finishLate();
   if (verb === "text") void sendText(name, key, words[0]);

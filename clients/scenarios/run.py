@@ -3,11 +3,16 @@
 A driver is a program that wraps one client library. It reads one command per
 line from standard input, and reports the results on standard output:
 
-    NAME hold KEY [exp=MS] [wait=MS] [within=NAME]
+    NAME hold KEY [exp=MS] [wait=MS] [within=NAME] [mode=shared]
                     acquires a lock; reports NAME held, or an error code
     NAME give-up    cancels a waiting request or a job; reports NAME gave-up
     NAME check      reports NAME holds, or NAME lost
     NAME unlock     reports NAME unlocked, or NAME lost
+    NAME lock KEY   waits for KEY inside NAME's work, with the call that does
+                    not renew; reports NAME granted, or an error code
+    NAME upgrade KEY
+                    acquires a shared lock inside NAME's work, upgrades it and
+                    releases it; reports NAME granted, or an error code
     NAME once KEY DONE_MS [exp=MS] [wait=MS]
                     runs a job once; reports NAME works when the job starts,
                     NAME done if it was already complete, or an error code
@@ -105,6 +110,8 @@ COMMANDS = {
     "give-up",
     "check",
     "unlock",
+    "lock",
+    "upgrade",
     "once",
     "finish",
     "finish-late",
