@@ -3,12 +3,13 @@
 # make test-all.
 set -eu
 
-if ! node --test-concurrency=4 -e '' 2>/dev/null || ! command -v npm >/dev/null; then
+# ESLint needs a version of Node.js that can require ES modules.
+if ! node -e 'process.exit(process.features.require_module ? 0 : 1)' 2>/dev/null || ! command -v npm >/dev/null; then
 	if [ -n "${HOLDFAST_TEST_ALL:-}" ]; then
-		echo "clients/typescript cannot be tested: node 20.10 or later and npm are missing" >&2
+		echo "clients/typescript cannot be tested: node 20.19 or later and npm are missing" >&2
 		exit 1
 	fi
-	echo "clients/typescript is skipped: its tests need node 20.10 or later and npm"
+	echo "clients/typescript is skipped: its tests need node 20.19 or later and npm"
 	exit 0
 fi
 cd "$(dirname "$0")/../clients/typescript"

@@ -49,7 +49,7 @@ function test(files, env) {
   return run(process.execPath, ["--test", "--test-reporter=spec", "--test-concurrency=2", ...files], here, env);
 }
 
-let passed = false;
+let passed;
 const platforms = process.env.HOLDFAST_TEST_ALL && join(directory, "platforms");
 const endInstallation = platforms ? installPlatforms(platforms) : () => {};
 try {
