@@ -55,6 +55,16 @@ export class Servers {
     this.#replace(server, this.#after(server)[0] ?? server);
   }
 
+  /** Returns all servers in the order of failover, beginning with the current one. */
+  all(): readonly Server[] {
+    return [this.current, ...this.#after(this.current)];
+  }
+
+  /** Switches from `server` to `working`, which has just responded, unless another call has already left `server`. */
+  move(server: Server, working: Server): void {
+    if (this.current === server) this.current = working;
+  }
+
   /** Implements `Failover.leaveIfDown` for `server`. */
   async leaveIfDown(server: Server, patience: number, signal: AbortSignal): Promise<boolean> {
     if (this.count < 2) return false;
