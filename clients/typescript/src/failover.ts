@@ -13,8 +13,12 @@ const pingHeadStart = 100;
 
 /** Lets those who wait for a silent server leave it before their timeout. */
 export interface Failover {
-  /** Returns whether the client has another server. */
-  possible(): boolean;
+  /** Returns the servers that a race tries in turn: the others in the order of failover, and then this one. */
+  candidates(): readonly Server[];
+  /** Looks up the host names again in the background, which may change the candidates. */
+  refresh(): void;
+  /** Switches the client to the server that has won a race. */
+  moveTo(winner: Server): void;
   /**
    * Switches the client to another server if that one responds while this one has ignored a ping
    * for `patience` ms, and returns whether it did. Abort `signal` at any sign of life. It never rejects.

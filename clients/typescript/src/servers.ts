@@ -46,13 +46,25 @@ export class Servers {
 
   /** Closes the connections that carry no call. */
   close(): void {
-    for (const server of this.#list) server.close();
+    for (const server of this.all()) server.close();
   }
 
   /** Goes to the next server, since this one has failed. */
   leave(server: Server, { error }: Failure): void {
     this.#metServer ||= server.identified || error.cause instanceof AnswerTimeout;
     this.#replace(server, this.#after(server)[0] ?? server);
+  }
+
+  /** Implements `Failover.candidates` for `server`. */
+  candidates(server: Server): readonly Server[] {
+    return this.#list.includes(server) ? [...this.#after(server), server] : this.#list;
+  }
+
+  /** Looks up the names again and updates the list, but keeps the current server. */
+  async refresh(): Promise<void> {
+    if (!this.#named) return;
+    await Promise.all(this.#given.map(async ({ name }) => name?.refresh()));
+    this.#list = this.#given.flatMap((given) => this.#at(given));
   }
 
   /** Returns all servers in the order of failover, beginning with the current one. */

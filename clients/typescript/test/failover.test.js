@@ -62,18 +62,16 @@ suite("a new client", { timeout: 120_000, skip }, () => {
 });
 
 suite("a silent WebSocket", { timeout: 120_000, skip }, () => {
-  test("is left after two beats if another server responds, and the request keeps its queue position", async (t) => {
+  test("is left if another server responds, and the request keeps its queue position", async (t) => {
     const { url } = await serve(t);
     const [relay, next, direct] = [await serveRelay(t, url), await serveRelay(t, url), new Holdfast(url, { fetch })];
     const owner = await direct.lock("x", { exp: 600_000 });
-    t.mock.timers.enable({ apis: ["setInterval"] });
+    t.mock.timers.enable({ apis: ["setInterval"] }); // without heartbeats, only a race can end the silence
     const first = new Holdfast([relay.url, next.url], { patience: 0 }).lock("x", { wait: 60_000, exp: 60_000 });
     await untilWaiting(direct, "x", 1);
     const second = direct.lock("x", { wait: 60_000, exp: 60_000 });
     await untilWaiting(direct, "x", 2);
     relay.silent = true;
-    t.mock.timers.tick(1_000);
-    t.mock.timers.tick(1_000);
     await until(() => relay.resets > 0 && next.messages > 0);
     await untilWaiting(direct, "x", 2);
     await direct.unlock(owner);

@@ -6,6 +6,7 @@ import { connect, createServer } from "node:net";
 import { suite, test } from "node:test";
 import { Holdfast } from "holdfast-client";
 import { ReconnectLimit } from "../dist/reconnect.js";
+import { disableRaces } from "./relay.js";
 import { serve, until, untilWaiting } from "./server.js";
 import { useVirtualTime } from "./virtual.js";
 
@@ -24,6 +25,7 @@ function replaceResponse(response, rejection) {
 
 /** Starts a TCP proxy. After a call of `reject`, the existing connections reject every check. */
 async function balancer(t, url) {
+  disableRaces(t);
   const connections = [];
   const proxy = createServer((client) => {
     const server = connect(new URL(url).port, "127.0.0.1");

@@ -1,9 +1,15 @@
 // A TCP relay that imitates stalls and failed nodes behind a load balancer.
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
+import { Racer } from "../dist/commonjs/race.js";
 
 const body = JSON.stringify({ error: "unavailable", message: "no quorum" });
 const rejection = `HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
+
+/** Disables races for a test that counts connections. On a busy machine, a late pong would start one. */
+export function disableRaces(t) {
+  if (!new Racer().paused) t.mock.getter(Racer.prototype, "paused", () => true);
+}
 
 /**
  * Starts a relay in front of the server at `url`. Each new connection takes its fate from the list

@@ -7,6 +7,7 @@ import { connect, createServer } from "node:net";
 import { suite, test } from "node:test";
 import { promisify } from "node:util";
 import { Holdfast } from "holdfast-client";
+import { disableRaces } from "./relay.js";
 import { serve, timeout, until, untilWaiting } from "./server.js";
 
 const text = 0x81; // begins a message
@@ -55,6 +56,7 @@ async function serveLine(t, url, { delay = 0, change = (data) => data } = {}) {
 
 suite("the stream", { timeout: 240_000 }, () => {
   test("calls that are made at once share a message", async (t) => {
+    disableRaces(t);
     const line = await serveLine(t, (await serve(t)).url);
     const holdfast = new Holdfast(line.url);
     await holdfast.check("x");
@@ -97,6 +99,7 @@ suite("the stream", { timeout: 240_000 }, () => {
   });
 
   test("a program that sets how requests are sent gets them over HTTP", async (t) => {
+    disableRaces(t);
     const line = await serveLine(t, (await serve(t)).url);
     const dispatcherKey = Symbol.for("undici.globalDispatcher.1");
     const { fetch, [dispatcherKey]: dispatcher } = globalThis;
@@ -119,6 +122,7 @@ suite("the stream", { timeout: 240_000 }, () => {
   });
 
   test("the option direct decides whether the global fetch is bypassed", async (t) => {
+    disableRaces(t);
     const line = await serveLine(t, (await serve(t)).url);
     await new Holdfast(line.url, { direct: false }).lock("x", { exp: 60_000 });
     assert.deepEqual([line.plainLocks, line.streams], [1, 0]);
@@ -130,6 +134,7 @@ suite("the stream", { timeout: 240_000 }, () => {
   });
 
   test("more calls than a stream carries take another one", async (t) => {
+    disableRaces(t);
     const line = await serveLine(t, (await serve(t)).url);
     const holdfast = new Holdfast(line.url);
     const first = await holdfast.lock("x", { exp: 60_000 });
@@ -226,6 +231,7 @@ suite("the stream", { timeout: 240_000 }, () => {
   });
 
   test("the first call after the process stood still takes another connection", async (t) => {
+    disableRaces(t);
     const line = await serveLine(t, (await serve(t)).url);
     const holdfast = new Holdfast(line.url);
     await holdfast.check("x");
@@ -237,6 +243,7 @@ suite("the stream", { timeout: 240_000 }, () => {
   });
 
   test("a connection without calls and holds is closed, by the program or after a minute", async (t) => {
+    disableRaces(t);
     const line = await serveLine(t, (await serve(t)).url);
     const closed = new Holdfast(line.url);
     const hold = await closed.hold("x", { exp: 600_000 });
