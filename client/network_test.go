@@ -24,6 +24,7 @@ type network struct {
 	cut       bool
 	held      chan struct{} // if not nil, clients' writes block until it is closed
 	delay     time.Duration // added to each response
+	resumeAt  time.Time     // no response arrives before this time
 	severed   int           // connections up to this number drop all writes
 	lost      int           // connections up to this number also hide a close
 	still     string        // the address of a stalled server
@@ -140,10 +141,17 @@ func (n *network) slow(delay time.Duration) {
 	n.delay = delay
 }
 
+// delayResponsesFor holds back all responses until d has passed.
+func (n *network) delayResponsesFor(d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.resumeAt = time.Now().Add(d)
+}
+
 func (n *network) answersTake() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.delay
+	return max(n.delay, time.Until(n.resumeAt))
 }
 
 // wire is one end of a connection.
