@@ -119,9 +119,8 @@ func TestWaiterLeavesDeadServerWithinFourSeconds(t *testing.T) {
 
 func TestWaiterStaysUnlessAnotherServerIsBetter(t *testing.T) {
 	withTwoServers(t, func(t *testing.T, w *world, resets *atomic.Int32) {
-		// Both servers are slow from before the first delayed ping until after the other server is pinged.
-		time.AfterFunc(10700*time.Millisecond, func() { w.network.slow(4 * time.Second) })
-		time.AfterFunc(15700*time.Millisecond, func() { w.network.slow(0) })
+		// Both servers become equally slow, so no new connection overtakes a pong.
+		time.AfterFunc(10700*time.Millisecond, func() { w.network.setLatency(4 * time.Second) })
 		w.waitBehind(25 * time.Second)
 		if n := resets.Load(); n != 0 {
 			t.Errorf("%d connections were abandoned; want none", n)

@@ -166,7 +166,7 @@ func TestContextEndsBeforeTheHold(t *testing.T) {
 func TestContextEndsBeforeTheHoldWithSlowAnswers(t *testing.T) {
 	for _, held := range []time.Duration{0, 100 * time.Millisecond, 5 * time.Second, time.Minute, time.Minute + time.Second} {
 		inVirtualTime(t, func(t *testing.T, w *world) {
-			w.network.slow(1500 * time.Millisecond)
+			w.network.setLatency(1500 * time.Millisecond)
 			hold := w.hold(client.Exp(10 * time.Second))
 			time.Sleep(held)
 			w.wantHeld(hold)

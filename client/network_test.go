@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -24,6 +25,7 @@ type network struct {
 	cut       bool
 	held      chan struct{} // if not nil, clients' writes block until it is closed
 	delay     time.Duration // added to each response
+	latency   time.Duration // see setLatency
 	resumeAt  time.Time     // no response arrives before this time
 	severed   int           // connections up to this number drop all writes
 	lost      int           // connections up to this number also hide a close
@@ -141,6 +143,14 @@ func (n *network) slow(delay time.Duration) {
 	n.delay = delay
 }
 
+// setLatency delays every response like a long link. Unlike with slow, a pong that is in transit
+// does not delay the next response.
+func (n *network) setLatency(latency time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.latency = latency
+}
+
 // delayResponsesFor holds back all responses until d has passed.
 func (n *network) delayResponsesFor(d time.Duration) {
 	n.mu.Lock()
@@ -163,6 +173,8 @@ type wire struct {
 	answers bool // the server writes to this end
 	closed  bool // network.mu guards it
 
+	arrived chan struct{} // closed when the last write with latency has arrived; network.mu guards it
+
 	deadline atomic.Pointer[time.Time] // for writing
 }
 
@@ -176,6 +188,9 @@ func (w *wire) Write(p []byte) (int, error) {
 	if by := w.deadline.Load(); by != nil && !by.IsZero() && time.Until(*by) <= 0 {
 		return 0, os.ErrDeadlineExceeded
 	}
+	if w.answers && w.writeWithLatency(p) {
+		return len(p), nil
+	}
 	if w.answers {
 		time.Sleep(w.network.answersTake())
 	} else {
@@ -185,6 +200,30 @@ func (w *wire) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	return w.Conn.Write(p)
+}
+
+// writeWithLatency delivers p in the background, in order. It returns false if the connection has
+// never had any latency.
+func (w *wire) writeWithLatency(p []byte) bool {
+	w.network.mu.Lock()
+	defer w.network.mu.Unlock()
+	latency, previous := w.network.latency, w.arrived
+	if latency == 0 && previous == nil {
+		return false
+	}
+	data, arrived := bytes.Clone(p), make(chan struct{})
+	w.arrived = arrived
+	time.AfterFunc(latency, func() {
+		defer close(arrived)
+		if previous != nil {
+			<-previous
+		}
+		if !w.isCut() {
+			w.Conn.SetWriteDeadline(time.Time{}) // the write itself met its deadline
+			w.Conn.Write(data)
+		}
+	})
+	return true
 }
 
 func (w *wire) CloseWrite() error {

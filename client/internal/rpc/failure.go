@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/url"
@@ -15,6 +16,9 @@ import (
 
 // errSilent is the cause of a failure when a server has sent nothing for too long.
 var errSilent = errors.New("nothing was received from it")
+
+// errReplaced closes a silent stream whose race has a winner.
+var errReplaced = fmt.Errorf("%w, but a new connection works", errSilent)
 
 // noResponse returns the failure for an attempt that got no response.
 func noResponse(server *url.URL, cause error) *failure {

@@ -142,6 +142,7 @@ func (s *stream) deliver(responses []wire.Response) error {
 func (s *stream) takeCalls(responses []wire.Response, calls []*pendingCall) ([]*pendingCall, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.endSilence()
 	s.concurrent = len(responses) > 1
 	s.writerPaused = s.concurrent
 	for _, response := range responses {
@@ -161,6 +162,7 @@ func (s *stream) takeCalls(responses []wire.Response, calls []*pendingCall) ([]*
 		call := s.pending[response.ID]
 		if call != nil {
 			delete(s.pending, response.ID)
+			s.noteRoundTrip(call.sent)
 		} else if s.unclaimed > 0 {
 			s.unclaimed--
 		}
@@ -192,7 +194,9 @@ func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([
 		if call.isRenewal() && ctx.Err() == context.DeadlineExceeded || context.Cause(ctx) == errHalfTime {
 			s.missedCall.Store(pending.received + 1)
 		}
-		return s.abandon(pending, ctx.Err())
+		_, failed := s.abandon(pending, ctx.Err())
+		failed.excused = call.isRenewal() && s.excuses(pending.sent)
+		return nil, failed
 	}
 	// Wait for the response, which says whether the request was withdrawn or had just been granted.
 	s.withdraw(pending.id, s.endpoint.caller.grace(ctx))
@@ -252,6 +256,7 @@ func (s *stream) abandon(call *pendingCall, cause error) ([]byte, *failure) {
 	}
 	failed := noResponse(s.endpoint.url, cause)
 	failed.OutcomeUnknown, failed.othersServed = mayArrive, othersServed
+	failed.excused = cause == errReplaced
 	return nil, failed
 }
 

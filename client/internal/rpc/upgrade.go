@@ -49,8 +49,9 @@ func (u *upgradedConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// restartingError means that a server has rejected an upgrade because it is starting or stopping.
-// Unlike other rejections, it does not suggest that the route lacks WebSocket support.
+// restartingError means that a server has rejected an upgrade because it is starting, stopping or
+// cut off from its cluster. Unlike other rejections, it does not suggest that the route lacks
+// WebSocket support.
 type restartingError struct{ failed *failure }
 
 func (e restartingError) Error() string { return e.failed.Message }
