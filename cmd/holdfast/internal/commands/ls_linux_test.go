@@ -96,7 +96,7 @@ func TestShowPrintsWholeValuesToCopy(t *testing.T) {
 }
 
 func TestShowSaysWhenAPunctualOwnerRenewsNext(t *testing.T) {
-	for uid, want := range map[string]string{podUID: "4m0s ago; the next renewal is due in 36m0s\n", "pipeline-884213": "4m0s ago\n"} {
+	for uid, want := range map[string]string{podUID: "4m0s ago; the next renewal is due within 36m0s\n", "pipeline-884213": "4m0s ago\n"} {
 		lock := stuckLock(uid)
 		lock.Holders[0].Due = 36 * time.Minute
 		got := strings.Join(onTerminalOfWidth(t, 80, func() error { return new(Show).printFields(&lock) }), "\n")

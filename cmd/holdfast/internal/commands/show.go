@@ -99,7 +99,7 @@ func describeRenewal(h holdfast.Holder) string {
 }
 
 // generatedUID matches the end of HOST/PID/RANDOM, the form of the uids that "holdfast run" and the
-// client libraries generate. Only these owners are known to renew three times per TTL.
+// client libraries generate. Only these owners are known to renew at least three times per TTL.
 var generatedUID = regexp.MustCompile(`/\d+/[\w-]{16,}$`)
 
 // isOverdue reports whether the holder h is known to renew automatically, but has missed a renewal.
