@@ -181,3 +181,16 @@ func TestHAProxySampleServes(t *testing.T) {
 		})
 	}
 }
+
+// Without a connect rule, HAProxy 3.3 and later verify a server's certificate against the Host header
+// of the check. This test reads the sample, because the installed HAProxy may be older.
+func TestHAProxySampleHasConnectRuleForEachCheck(t *testing.T) {
+	sample, err := os.ReadFile("../../../deploy/haproxy.cfg")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Count(string(sample), "http-check connect default\n    http-check send")
+	if want := strings.Count(string(sample), "http-check send"); got != want {
+		t.Errorf("%d checks have a connect rule, want all %d", got, want)
+	}
+}
