@@ -6,8 +6,9 @@ import ssl
 import subprocess
 import tempfile
 import unittest
+from unittest import mock
 
-from holdfast_lock import AsyncClient, Client, Unavailable
+from holdfast_lock import AsyncClient, Client, Unavailable, _sockets
 
 from .harness import BINARY, Proxy, Server
 
@@ -63,6 +64,11 @@ class HandshakeTest(unittest.TestCase):
         locks.check("a")
         proxy.forget()
         self.assertFalse(locks.check("a"))
+
+    def test_tls_timeout_of_eventlet_counts_as_a_timeout(self):
+        sock = mock.Mock()
+        sock.recv.side_effect = ssl.SSLError("timed out")
+        self.assertRaises(TimeoutError, _sockets.receive, sock, 0.1)
 
     def test_wrong_ca_or_scheme_is_not_retried(self):
         plain = Server()
