@@ -91,6 +91,22 @@ print(len(os.listdir("/dev/fd")) - before)
             gc.collect()
         self.assertEqual(self.proxy.accepted, 1)
 
+    async def test_connection_that_opened_slowly_is_reused(self):
+        dial, now, late = _loops.Loop._dial, _clock.now, [0]
+
+        def dial_slowly(*arguments):
+            late[0] += 4.5
+            return dial(*arguments)
+
+        locks = AsyncClient(self.proxy.url)
+        with (
+            mock.patch.object(_loops.Loop, "_dial", dial_slowly),
+            mock.patch.object(_clock, "now", lambda: now() + late[0]),
+        ):
+            for _ in range(2):
+                await locks.check("a")
+        self.assertEqual(self.proxy.accepted, 1)
+
     def test_client_that_was_closed_leaves_its_holds(self):
         with Client(self.proxy.url) as locks:
             block = locks.hold("kept", exp=3)
