@@ -94,6 +94,7 @@ class RaceTest(unittest.TestCase):
         self.now = 20
         self.run_for(0.6)
         self.assertEqual(self.starts, [10.5, 20])
+        self.assertEqual(self.ends, [], "a handshake was cancelled early")
 
     def test_servers_take_turns_and_the_silent_one_is_last(self):
         self.watch("abc")
