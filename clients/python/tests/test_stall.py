@@ -7,8 +7,7 @@ from unittest import mock
 from holdfast_lock import (
     Client, _keeper, _keeper_stream, _race, _sockets, _watchdog,
 )
-from holdfast_lock._registry import service_of
-from holdfast_lock._service import Service
+from holdfast_lock._registry import service_of, services
 
 from .harness import Proxy, Server, TestCase, eventually, extend_soon
 from .test_proxies import HTTPProxy
@@ -24,6 +23,17 @@ def await_renewal(held):
         extend_soon(held.uid)
 
     eventually(renewed)
+
+
+def service_holding(held):
+    return next(s for s in services() if held.uid in s.leases)
+
+
+def await_new_stream(held):
+    """Starts a renewal, and waits until the keeper has another stream."""
+    stream = service_holding(held).keeper._stream
+    unchanged = stream.link, None
+    eventually(lambda: extend_soon(held.uid) or stream.link not in unchanged)
 
 
 class StallTest(TestCase):
@@ -113,7 +123,7 @@ class StallTest(TestCase):
         held._lease.exp = 1800
         proxy.ignores = 5
         proxy.forget()
-        await_renewal(held)
+        await_new_stream(held)
 
     def test_timeout_during_a_race_does_not_change_the_server(self):
         self.enterContext(mock.patch.object(_watchdog, "QUIET", 0.01))
@@ -121,10 +131,11 @@ class StallTest(TestCase):
         held = self.hold(*proxies)
         for proxy in proxies:
             proxy.freeze()
+        service = service_holding(held)
         with (
             mock.patch.object(_watchdog, "PONG_TIMEOUT", 0),
             mock.patch.object(_keeper, "RESPONSE_TIMEOUT", 2),
-            mock.patch.object(Service, "attempt_failed") as attempt_failed,
+            mock.patch.object(service, "attempt_failed") as attempt_failed,
         ):
             lease = held._lease
             eventually(lambda: extend_soon(held.uid) or lease.renew_error)
@@ -141,7 +152,7 @@ class StallTest(TestCase):
         with locks.hold("unlucky", exp=1800) as held:
             locks.close()
             proxy.ignores = 4
-            await_renewal(held)
+            await_new_stream(held)
 
     def test_stream_survives_a_batch_that_fills_the_socket_buffer(self):
         self.enterContext(mock.patch.object(_watchdog, "PONG_TIMEOUT", 60))
