@@ -217,19 +217,42 @@ func TestRacesEndOnASlowLinkAndResumeOnAFastOne(t *testing.T) {
 	}
 }
 
-// A stream has room for 4,096 calls.
+// A cut-off node responds to pings, and the stream of a bound lock is never retired.
+func TestBoundLockSurvivesACutOffNode(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		_, node := w.withBalancer(client.Options{})
+		held := w.hold(client.Bind())
+		node.fault.Store(noLeader)
+		time.Sleep(time.Minute)
+		w.wantHeld(held)
+		node.fault.Store(nil)
+		time.Sleep(noLeader.delay)
+	})
+}
+
+// A stream has room for 4,096 calls, which the retries of these renewals exceed.
 func TestRenewalsBeyondAFullStreamShareItsRace(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		b, _ := w.withBalancer(client.Options{})
-		held := w.hold()
-		renewal := time.Now().Add(10 * time.Second / 3)
+		var holds []*client.Held
+		for i := range 2200 {
+			held, err := w.client.Hold(t.Context(), holdfast.Keys(fmt.Sprint(i)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer held.Unlock(t.Context())
+			holds = append(holds, held)
+		}
 		w.network.standStill("faulty")
-		b.route(3, "faulty")
-		time.Sleep(time.Until(renewal) + 2100*time.Millisecond)
-		time.AfterFunc(time.Second, func() { b.wantDials(t, renewal, 1000, 2000, 3000) })
-		together(t, 4200, func(int) error {
-			_, err := w.client.Extend(t.Context(), holdfast.ExtendRequest{UID: held.UID(), Tokens: held.Tokens(), Exp: time.Minute})
-			return err
-		})
+		b.route(5, "faulty")
+		time.Sleep(10 * time.Second)
+		if total := w.network.connections(); total != 7 {
+			t.Errorf("got %d connections, want the first, five to the silent node and the winner", total)
+		}
+		for _, held := range holds {
+			if err := held.Err(); err != nil {
+				t.Fatal(err)
+			}
+		}
 	})
 }

@@ -159,6 +159,9 @@ func (s *stream) takeCalls(responses []wire.Response, calls []*pendingCall) ([]*
 			s.retired.Store(false)
 			s.reinstated = time.Now()
 		}
+		if response.Status == http.StatusOK && s.bypassed.Load() {
+			s.bypassed.Store(false)
+		}
 		call := s.pending[response.ID]
 		if call != nil {
 			delete(s.pending, response.ID)
@@ -194,9 +197,7 @@ func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([
 		if call.isRenewal() && ctx.Err() == context.DeadlineExceeded || context.Cause(ctx) == errHalfTime {
 			s.missedCall.Store(pending.received + 1)
 		}
-		_, failed := s.abandon(pending, ctx.Err())
-		failed.excused = call.isRenewal() && s.excuses(pending.sent)
-		return nil, failed
+		return s.abandon(pending, ctx.Err())
 	}
 	// Wait for the response, which says whether the request was withdrawn or had just been granted.
 	s.withdraw(pending.id, s.endpoint.caller.grace(ctx))
