@@ -73,6 +73,24 @@ func TestCrowdIsRefusedWithoutADelay(t *testing.T) {
 	})
 }
 
+func TestFullServerLetsNodesDiscoverTheCluster(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		l := full(t)
+		for request, want := range map[string]int{"GET /cluster": 200, "POST /cluster": 429, "GET /locks": 429} {
+			conn, err := l.Dial(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			io.WriteString(conn, request+" HTTP/1.1\r\nHost: localhost\r\n\r\n")
+			response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+			if err != nil || response.StatusCode != want {
+				t.Errorf("%s: got %v, %v, want status %d", request, response, err, want)
+			}
+		}
+	})
+}
+
 func TestRefusedClientThatAsksNothingGetsNoAnswer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		conn, err := full(t).Dial(t.Context())
