@@ -174,6 +174,7 @@ type podContainer struct {
 	Lifecycle struct {
 		PreStop struct{ Sleep struct{ Seconds int } } `yaml:"preStop"`
 	}
+	Resources                     struct{ Limits struct{ Memory string } }
 	LivenessProbe, ReadinessProbe probe
 	VolumeMounts                  []struct {
 		Name      string
@@ -273,6 +274,7 @@ func TestKubernetes(t *testing.T) {
 		for _, part := range []string{"SCHEME", "SERVICE", "SET"} { // only other values use them
 			delete(environment, part)
 		}
+		delete(environment, "GOMEMLIMIT") // the Go runtime reads it
 		server := parseCommand(t, c.Args, environment).Serve
 		checkNode(t, &server, hosts[i], hosts)
 		if got := strings.Count(string(server.Join), ","); got != len(pods)-1 {
@@ -327,6 +329,27 @@ func TestKubernetes(t *testing.T) {
 	}
 	if a := pod.Metadata.Annotations; a["prometheus.io/port"] != fmt.Sprint(ports["http"]) || a["prometheus.io/path"] != "/metrics" {
 		t.Errorf("got the annotations %v, want the port and the path of the metrics", a)
+	}
+}
+
+// The sizes are those of the memory formula in docs/operations.md.
+func TestKubernetesSettingsFitTheMemoryLimit(t *testing.T) {
+	const base, history, perConnection = 60_000_000, 2 * 16 << 20, 70_000
+	number := func(text, unit string) (n int64) {
+		t.Helper()
+		if _, err := fmt.Sscanf(text, "%d"+unit, &n); err != nil {
+			t.Fatalf("got %q, want a number with the suffix %q", text, unit)
+		}
+		return n
+	}
+	c := objects(t)["StatefulSet holdfast"].Spec.Template.Spec.Containers[0]
+	environment, limit := c.environment("holdfast-0"), number(c.Resources.Limits.Memory, "Gi")<<30
+	softLimit := number(environment["GOMEMLIMIT"], "MiB") << 20
+	if softLimit > limit*9/10 {
+		t.Errorf("GOMEMLIMIT is %d bytes, want at most 90%% of %d", softLimit, limit)
+	}
+	if peak := 2 * (base + history + perConnection*number(environment["MAX_CONNECTIONS"], "")); peak > softLimit {
+		t.Errorf("a full node can use %d bytes, want at most %d", peak, softLimit)
 	}
 }
 

@@ -66,6 +66,10 @@ spec:
             # - {name: REDIS_LISTEN, value: "0.0.0.0:6380"}
             - {name: DATA_DIR, value: /data}
             - {name: LOG_FORMAT, value: json}
+            # These two settings make a node reject connections before it runs out of memory. Change
+            # them in proportion to the memory limit below.
+            - {name: MAX_CONNECTIONS, value: "5000"}
+            - {name: GOMEMLIMIT, value: 900MiB}
           ports:
             - {name: http, containerPort: 3000}
             - {name: peer, containerPort: 7000}
