@@ -1,7 +1,7 @@
 #!/bin/sh
 # Measures the recommended setup beside etcd, on machines that are simulated with network namespaces:
-# latency at fixed rates, maximum throughput, and the effects of the leader's power loss. It takes
-# about six minutes, and needs root, HAProxy, iproute2 and nftables.
+# latency at fixed rates, maximum throughput, the cost of idle holders, and the effects of the
+# leader's power loss. It takes about ten minutes, and needs root, HAProxy, iproute2 and nftables.
 #
 #	script/bench-production.sh [FLAGS]
 #

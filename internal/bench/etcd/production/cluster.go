@@ -23,7 +23,8 @@ type cluster struct {
 	dir     string // for data and logs
 	network *netns.Network
 	nodes   []*netns.Host
-	http    *http.Client // connects from the client machine
+	http    *http.Client        // connects from the client machine
+	pids    map[*netns.Host]int // the process ID of each host's server
 	servers sync.WaitGroup
 	exited  atomic.Bool // whether any server has exited
 
@@ -48,6 +49,7 @@ func (s *site) newCluster(ctx context.Context, name string, install func(*cluste
 	}
 	transport := &http.Transport{DialContext: network.Host("client").DialContext, TLSClientConfig: config, DisableKeepAlives: true}
 	c := &cluster{site: s, dir: dir, network: network, nodes: network.Hosts()[:3], http: &http.Client{Transport: transport}}
+	c.pids = map[*netns.Host]int{}
 	if err := install(c, ctx); err != nil {
 		c.close()
 		return nil, fmt.Errorf("start %s: %w", name, err)
@@ -74,6 +76,7 @@ func (c *cluster) serve(h *netns.Host, env []string, args ...string) error {
 	if err := command.Start(); err != nil {
 		return err
 	}
+	c.pids[h] = command.Process.Pid
 	c.servers.Go(func() {
 		command.Wait() // the log has the reason
 		c.exited.Store(true)

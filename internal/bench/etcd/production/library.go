@@ -23,10 +23,20 @@ type library interface {
 
 // target holds the settings of a client.
 type target struct {
-	Library string // "holdfast", "redsync" or "etcd"
+	Library string // "holdfast", "redsync", "rueidis" or "etcd"
 	Servers []string
 	CA      string // path of the CA certificate, or "" without TLS
 	Token   string
+
+	// OnlyHolds promises that library.owner is never called. etcd's client then needs no second lease.
+	OnlyHolds bool
+}
+
+// forClient returns the settings for client number i. It assigns the servers to the clients in turn,
+// because etcd's client would connect to all servers that it knows.
+func (t target) forClient(i int) target {
+	t.Servers = []string{t.Servers[i%len(t.Servers)]}
+	return t
 }
 
 func (t target) connect(ctx context.Context) (library, error) {
@@ -39,6 +49,8 @@ func (t target) connect(ctx context.Context) (library, error) {
 		return connectEtcd(ctx, t, config)
 	case "redsync":
 		return connectRedsync(t, config), nil
+	case "rueidis":
+		return connectRueidis(t, config)
 	default:
 		return connectHoldfast(t, config)
 	}

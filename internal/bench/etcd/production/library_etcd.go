@@ -18,7 +18,10 @@ const etcdTimeout = time.Second
 
 // etcdLibrary is the mutex of etcd's Go client. Its callers lock different keys, so they can share
 // one session, and a pair needs no lease of its own.
-type etcdLibrary struct{ session *concurrency.Session }
+type etcdLibrary struct {
+	conn    *clientv3.Client
+	session *concurrency.Session
+}
 
 func connectEtcd(ctx context.Context, t target, config *tls.Config) (library, error) {
 	conn, err := clientv3.New(clientv3.Config{
@@ -30,7 +33,10 @@ func connectEtcd(ctx context.Context, t target, config *tls.Config) (library, er
 	if err != nil {
 		return nil, err
 	}
-	var l etcdLibrary
+	l := etcdLibrary{conn: conn}
+	if t.OnlyHolds {
+		return l, nil
+	}
 	err = retry(ctx, func(ctx context.Context) (err error) {
 		l.session, err = newSession(ctx, conn, pairTTL)
 		return err
@@ -50,7 +56,7 @@ func newSession(ctx context.Context, conn *clientv3.Client, ttl time.Duration) (
 func (l etcdLibrary) owner(string) bench.Owner { return &etcdOwner{session: l.session} }
 
 func (l etcdLibrary) hold(ctx context.Context, key string, ttl time.Duration) (context.Context, error) {
-	session, err := newSession(ctx, l.session.Client(), ttl)
+	session, err := newSession(ctx, l.conn, ttl)
 	if err != nil {
 		return nil, err
 	}

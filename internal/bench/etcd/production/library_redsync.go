@@ -7,7 +7,10 @@ import (
 
 	"github.com/go-redsync/redsync/v4"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
+	rueidispool "github.com/go-redsync/redsync/v4/redis/rueidis"
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
+	"github.com/redis/rueidis/rueidiscompat"
 
 	"holdfast/internal/bench"
 	"holdfast/internal/platform/timing"
@@ -22,6 +25,19 @@ func connectRedsync(t target, config *tls.Config) library {
 		PoolSize:   64, // the default depends on the number of CPUs
 		MaxRetries: 60, MinRetryBackoff: 250 * time.Millisecond, MaxRetryBackoff: 250 * time.Millisecond,
 	})))}
+}
+
+// connectRueidis returns redsync on rueidis, which sends the commands of all callers over one
+// connection.
+func connectRueidis(t target, config *tls.Config) (library, error) {
+	conn, err := rueidis.NewClient(rueidis.ClientOption{
+		InitAddress: t.Servers[:1], TLSConfig: config, Password: t.Token,
+		ForceSingleClient: true, DisableCache: true, PipelineMultiplex: -1,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return redsyncLibrary{redsync.New(rueidispool.NewPool(rueidiscompat.NewAdapter(conn)))}, nil
 }
 
 func (l redsyncLibrary) newMutex(key string, ttl time.Duration) *redsync.Mutex {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/internal/bench"
@@ -14,7 +15,7 @@ import (
 	"holdfast/internal/test/netns"
 )
 
-// maxFleet limits the clients of a fleet, which all run in one process.
+// maxFleet limits the clients of a fleet and the idle holders, which all run in one process.
 const maxFleet = 1000
 
 type measureCommand struct {
@@ -24,7 +25,8 @@ type measureCommand struct {
 	Warmup   time.Duration `default:"200ms" help:"How long the load runs before each measurement."`
 	Clients  int           `default:"256" help:"Number of concurrent callers that share one client."`
 	Fleet    int           `default:"64" help:"Number of clients in the fleet, each with one connection and one caller."`
-	TTL      time.Duration `default:"10s" help:"TTL of the locks that are held during the power loss, in whole seconds."`
+	Holders  int           `default:"1000" help:"Number of idle holders, each with one connection and one lock."`
+	TTL      time.Duration `default:"10s" help:"TTL of the locks that are held by idle holders and during the power loss, in whole seconds."`
 	Dir      string        `default:"/var/tmp" type:"existingdir" help:"Directory for the servers' data. It should be on a real disk."`
 	Save     string        `placeholder:"FILE" help:"Write the results of every round to this file, as JSON."`
 }
@@ -39,6 +41,9 @@ func (m *measureCommand) Validate() error {
 	}
 	if m.Fleet < 1 || m.Fleet > maxFleet {
 		return fmt.Errorf("--fleet: must be from 1 to %d", maxFleet)
+	}
+	if m.Holders < 1 || m.Holders > maxFleet {
+		return fmt.Errorf("--holders: must be from 1 to %d", maxFleet)
 	}
 	if m.TTL < 2*time.Second || m.TTL%time.Second != 0 {
 		return errors.New("--ttl: etcd needs whole seconds, and at least 2s")
@@ -60,7 +65,7 @@ func (m *measureCommand) Run(ctx context.Context) (err error) {
 	if err := m.Site.createCredentials(); err != nil {
 		return err
 	}
-	all := results{viaLeader: {}, viaFollower: {}, viaRedisPort: {}, viaEtcd: {}, withoutTLS: {}, viaAllNodes: {}}
+	all := results{viaLeader: {}, viaFollower: {}, viaRedisPort: {}, viaEtcd: {}, withoutTLS: {}, viaAllNodes: {}, viaRedisLeader: {}, viaRedisFollower: {}}
 	for round := range m.Rounds {
 		fmt.Fprintf(os.Stderr, "round %d of %d\n", round+1, m.Rounds)
 		if err := m.round(ctx, round, all); err != nil {
@@ -72,7 +77,7 @@ func (m *measureCommand) Run(ctx context.Context) (err error) {
 			}
 		}
 	}
-	fmt.Print(all.loadTable(), "\n", all.fleetTable(), "\n", all.securityTable(), "\n", all.powerLossTable())
+	fmt.Print(strings.Join(all.tables(), "\n"))
 	return os.RemoveAll(m.Site.dir)
 }
 
@@ -98,7 +103,11 @@ func (r route) target(ctx context.Context) (target, error) {
 	case withoutTLS:
 		t.Servers, t.CA, t.Token = addresses(plainURL, nodes...), "", ""
 	case viaRedisPort:
-		t.Library, t.Servers = "redsync", addresses("%s:6380", r.network.Host("lb"))
+		t.Library, t.Servers = "redsync", addresses(redisAddress, r.network.Host("lb"))
+	case viaRedisLeader:
+		t.Library, t.Servers = "rueidis", addresses(redisAddress, nodes[0])
+	case viaRedisFollower:
+		t.Library, t.Servers = "rueidis", addresses(redisAddress, nodes[1])
 	case viaEtcd:
 		t.Library, t.Servers = "etcd", addresses(etcdURL, nodes...)
 	}
@@ -107,6 +116,13 @@ func (r route) target(ctx context.Context) (target, error) {
 
 // round takes every measurement once, and adds it to all.
 func (m *measureCommand) round(ctx context.Context, number int, all results) error {
+	if err := m.measureHolders(ctx, viaAllNodes, (*cluster).startRecommended, all); err != nil {
+		return fmt.Errorf("idle holders on Holdfast: %w", err)
+	}
+	if err := m.measureHolders(ctx, viaEtcd, (*cluster).startEtcd, all); err != nil {
+		return fmt.Errorf("idle holders on etcd: %w", err)
+	}
+
 	plain, err := m.Site.newCluster(ctx, "plain", (*cluster).startPlain)
 	if err != nil {
 		return err
@@ -129,6 +145,7 @@ func (m *measureCommand) round(ctx context.Context, number int, all results) err
 	}
 
 	routes := []route{{viaRedisPort, recommended}, {viaFollower, recommended}, {viaEtcd, etcd}, {viaLeader, recommended}}
+	shared := []route{{viaRedisLeader, recommended}, {viaRedisFollower, recommended}}
 	fleets := []route{{viaRedisPort, recommended}, {viaEtcd, etcd}, {viaAllNodes, recommended}}
 	for _, step := range []struct {
 		routes []route
@@ -137,9 +154,9 @@ func (m *measureCommand) round(ctx context.Context, number int, all results) err
 	}{
 		{routes, lowRate, false},
 		{fleets, lowRate, true},
-		{routes, highRate, false},
+		{slices.Concat(shared, routes), highRate, false},
 		{fleets, unlimited, true},
-		{slices.Concat(routes, []route{{withoutTLS, plain}}), unlimited, false},
+		{slices.Concat(shared, routes, []route{{withoutTLS, plain}}), unlimited, false},
 	} {
 		order := slices.Clone(step.routes)
 		if number%2 == 1 {

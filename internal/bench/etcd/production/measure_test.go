@@ -18,7 +18,7 @@ func TestScriptMeasuresEveryRoute(t *testing.T) {
 	needs.Program(t, "haproxy", "haproxy")
 	saved := filepath.Join(t.TempDir(), "results.json")
 	out, err := exec.CommandContext(t.Context(), "../../../../script/bench-production.sh",
-		"--rounds=1", "--duration=50ms", "--warmup=0s", "--clients=2", "--fleet=3", "--ttl=3s", "--save="+saved).CombinedOutput()
+		"--rounds=1", "--duration=50ms", "--warmup=0s", "--clients=2", "--fleet=3", "--holders=3", "--ttl=3s", "--save="+saved).CombinedOutput()
 	t.Logf("output:\n%s", out)
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +39,18 @@ func TestScriptMeasuresEveryRoute(t *testing.T) {
 			t.Errorf("%s: got the fleet loads %v, want 2", name, loads)
 		}
 	}
-	for _, table := range []string{r.loadTable(), r.fleetTable(), r.securityTable(), r.powerLossTable()} {
+	for _, name := range comparedShared {
+		if loads := r[name].Loads; len(loads) != 2 {
+			t.Errorf("%s: got the loads %v, want 2", name, loads)
+		}
+	}
+	for _, name := range comparedHolders {
+		// Three servers need more memory than this, but three shells that started them would not.
+		if f := r[name].Holders; len(f) != 1 || f[0].Memory < 20e6 {
+			t.Errorf("%s: got the footprints %+v, want one of at least 20 MB", name, f)
+		}
+	}
+	for _, table := range r.tables() {
 		if !strings.Contains(string(out), table) {
 			t.Errorf("the output lacks this table of the saved results:\n%s", table)
 		}

@@ -17,6 +17,9 @@ const (
 	viaEtcd      = "etcd"
 	withoutTLS   = "Holdfast, leader, no TLS or tokens"
 	viaAllNodes  = "Holdfast, Go client"
+
+	viaRedisLeader   = "Redis port of the leader"
+	viaRedisFollower = "Redis port of a follower"
 )
 
 // compared lists the rows of the tables and of the chart.
@@ -24,6 +27,12 @@ var compared = []string{viaLeader, viaFollower, viaRedisPort, viaEtcd}
 
 // comparedFleets lists the rows of the fleet table.
 var comparedFleets = []string{viaAllNodes, viaRedisPort, viaEtcd}
+
+// comparedShared lists the rows of the table for one shared Redis connection.
+var comparedShared = []string{viaRedisLeader, viaRedisFollower}
+
+// comparedHolders lists the rows of the table of idle holders.
+var comparedHolders = []string{viaAllNodes, viaEtcd}
 
 // These are the measured rates, in pairs per second.
 const (
@@ -36,9 +45,10 @@ const (
 type results map[string]*measurements
 
 type measurements struct {
-	Loads     samples   `json:"loads,omitempty"` // all callers share one client
-	Fleet     samples   `json:"fleet,omitempty"` // each caller has its own client
-	PowerLoss []outcome `json:"power_loss,omitempty"`
+	Loads     samples     `json:"loads,omitempty"` // all callers share one client
+	Fleet     samples     `json:"fleet,omitempty"` // each caller has its own client
+	Holders   []footprint `json:"holders,omitempty"`
+	PowerLoss []outcome   `json:"power_loss,omitempty"`
 }
 
 // sample is the result of one load in one round.

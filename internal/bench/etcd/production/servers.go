@@ -15,9 +15,10 @@ import (
 
 // These are formats for [addresses].
 const (
-	secureURL = "https://%s:3000"
-	plainURL  = "http://%s:3000"
-	etcdURL   = "https://%s:2379"
+	secureURL    = "https://%s:3000"
+	plainURL     = "http://%s:3000"
+	redisAddress = "%s:6380"
+	etcdURL      = "https://%s:2379"
 )
 
 // site holds the programs and the credentials that all clusters share.

@@ -12,12 +12,13 @@ import (
 	"holdfast/internal/bench"
 )
 
-// job is the input of a worker. Without a load, the worker runs [holdAndProbe] until its input is
-// closed.
+// job is the input of a worker. Without a load, the worker runs [holdIdle] or [holdAndProbe] until
+// its input is closed.
 type job struct {
 	Target  target
 	Load    *bench.Load
 	Clients int // the number of clients over which the load's callers are spread
+	Holders int // the number of clients for holdIdle, or zero for holdAndProbe
 	TTL     time.Duration
 }
 
@@ -49,7 +50,7 @@ func (c *cluster) startWorker(j job) (*worker, error) {
 	return &worker{command, input, json.NewDecoder(output)}, json.NewEncoder(input).Encode(j)
 }
 
-// awaitReady waits until the clients of [holdAndProbe] have their locks.
+// awaitReady waits until the clients of a job without a load have their locks.
 func (w *worker) awaitReady() error { return w.output.Decode(new(string)) }
 
 // finish waits for the worker to exit, and stores its result.
@@ -67,17 +68,21 @@ func (workerCommand) Run(ctx context.Context) error {
 		return err
 	}
 	output := json.NewEncoder(os.Stdout)
-	var result any
-	if j.Load != nil {
-		result, err = runLoad(ctx, j.Target, *j.Load, j.Clients)
-	} else {
-		result, err = holdAndProbe(ctx, j.Target, j.TTL, func() error {
-			if err := output.Encode("ready"); err != nil {
-				return err
-			}
-			_, err := io.Copy(io.Discard, os.Stdin)
+	awaitParent := func() error {
+		if err := output.Encode("ready"); err != nil {
 			return err
-		})
+		}
+		_, err := io.Copy(io.Discard, os.Stdin)
+		return err
+	}
+	var result any
+	switch {
+	case j.Load != nil:
+		result, err = runLoad(ctx, j.Target, *j.Load, j.Clients)
+	case j.Holders > 0:
+		result, err = holdIdle(ctx, j.Target, j.Holders, j.TTL, awaitParent)
+	default:
+		result, err = holdAndProbe(ctx, j.Target, j.TTL, awaitParent)
 	}
 	if err != nil {
 		return err

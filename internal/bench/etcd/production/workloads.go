@@ -24,11 +24,8 @@ const (
 func runLoad(ctx context.Context, t target, load bench.Load, clients int) (bench.Result, error) {
 	libs := make([]library, clients)
 	for i := range libs {
-		// Given several servers, etcd's client would connect to all of them.
-		single := t
-		single.Servers = []string{t.Servers[i%len(t.Servers)]}
 		var err error
-		libs[i], err = single.connect(ctx)
+		libs[i], err = t.forClient(i).connect(ctx)
 		if err != nil {
 			return bench.Result{}, err
 		}
