@@ -84,7 +84,7 @@ func askHTTP(t *testing.T, address string) *net.TCPConn {
 }
 
 func askRedis(t *testing.T, address string) *net.TCPConn {
-	return dial(t, address, "SET job me NX PX 3600000\r\n")
+	return dial(t, address, "LOCK 0123456789abcdef 3600000 0 job\r\n")
 }
 
 func askStream(t *testing.T, address string) *net.TCPConn {
@@ -141,7 +141,7 @@ func TestGrantIsRevokedIfItsResponseIsLost(t *testing.T) {
 				close(service.may)
 				if !test.gone {
 					answer := make([]byte, 1024)
-					if n, err := c.Read(answer); err != nil || !strings.Contains(string(answer[:n]), "200") && string(answer[:n]) != "+OK\r\n" {
+					if n, err := c.Read(answer); err != nil || !strings.Contains(string(answer[:n]), "200") && !strings.HasPrefix(string(answer[:n]), "*1\r\n") {
 						t.Errorf("answered %q, %v", answer[:n], err)
 					}
 					c.Close()

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
 )
 
@@ -57,5 +58,7 @@ func (e *Engine) Undelivered(grants []table.Grant) ([]table.Grant, bool) {
 	if e.clock != nil || e.formerClock == nil {
 		return grants, false
 	}
-	return slices.DeleteFunc(grants, func(g table.Grant) bool { return e.formerClock.HasDelivered(g.UID, g.Tokens) }), true
+	return slices.DeleteFunc(grants, func(g table.Grant) bool {
+		return !storeapi.Revocable(g.UID) || e.formerClock.HasDelivered(g.UID, g.Tokens)
+	}), true
 }

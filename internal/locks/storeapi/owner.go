@@ -9,6 +9,30 @@ import (
 // RedisOwnerMark appears in the UID of every lock that is acquired over the Redis protocol.
 const RedisOwnerMark = "redis-client/"
 
+// RedisProcessIDLength is the length of the random lower-case Base32 string that identifies a server
+// process in the UIDs of its Redis clients.
+const RedisProcessIDLength = 13
+
+// Revocable reports whether a store may revoke an undelivered grant of the owner uid.
+//
+// It must not if a Redis command other than LOCK created the holds. A client that gets no reply to
+// such a command can learn in many ways that it succeeded: from a value, a key's existence, another
+// key that its script changed, or a notification. It then relies on the TTL, as it would on Redis.
+//
+// The UID identifies these holds even if a server up to 1.2 forwards the command or the revocation.
+// It continues after RedisOwnerMark with the client's name, a slash, the server's process ID and a
+// counter. The UID of a LOCK command has no such slash.
+func Revocable(uid string) bool {
+	_, rest, _ := strings.Cut(uid, RedisOwnerMark)
+	slash := strings.LastIndexByte(rest, '/')
+	id := rest[slash+1:]
+	if slash < 0 || len(id) <= RedisProcessIDLength {
+		return true
+	}
+	// A client library on a host named redis-client generates similar UIDs.
+	return strings.Trim(id[:RedisProcessIDLength], "abcdefghijklmnopqrstuvwxyz234567") != ""
+}
+
 // RenewalDue returns the value of [holdfast.Holder.Due] for the owner uid, given the TTL of its
 // hold and the time since its last renewal. It assumes three renewals per TTL.
 //

@@ -63,7 +63,8 @@ type Store interface {
 	// grant.
 	//
 	// Revoke releases the holds that the grant created, except those that the owner has since
-	// locked again or extended. Revoking an upgrade restores the owner's shared hold.
+	// locked again or extended. Revoking an upgrade restores the owner's shared hold. Holds also
+	// stay if they were confirmed (see Transaction.Confirm), or if uid is not [Revocable].
 	//
 	// Revoke is not idempotent: a second call could release a hold that another response delivered.
 	// Retry it only after an error for which [HadNoEffect] is true.

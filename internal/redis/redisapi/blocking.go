@@ -41,34 +41,34 @@ func blockingPop(waitKeys keySpec, pop func(tx *txn, keys []string) (reply, erro
 		}
 		j.keys, j.barrier, j.waits = one.keys, true, true
 		try := s.withRetries(j, one)
-		j.run = func() (reply, holdfast.UnlockRequest) {
+		j.run = func() reply {
 			woken, lists := make(wakeUp, 1), waitKeys.of(j.keys)
 			defer s.server.broker.queueFor(lists, woken)()
 			var over <-chan time.Time
 			if seconds > 0 {
 				over = time.After(time.Duration(min(seconds, holdfast.MaxWait.Seconds()) * float64(time.Second)))
 			}
-			result, _ := try()
+			result := try()
 			for outcomeOf(result) == outcomeNone {
 				select {
 				case <-woken:
 					if hangup.Ended(s.input.conn) {
-						return nilArray, holdfast.UnlockRequest{} // the client has disconnected; leave the element for the next client
+						return nilArray // the client has disconnected; leave the element for the next client
 					}
-					result, _ = try()
+					result = try()
 				case <-time.After(pollInterval):
 					if s.server.broker.isNext(woken, lists) {
-						result, _ = try()
+						result = try()
 					}
 				case <-over:
-					return nilArray, holdfast.UnlockRequest{}
+					return nilArray
 				case <-s.lockCtx.Done():
-					return nilArray, holdfast.UnlockRequest{}
+					return nilArray
 				case <-s.server.stopped.Done():
-					return errorReply("UNBLOCKED the server is shutting down"), holdfast.UnlockRequest{}
+					return errorReply("UNBLOCKED the server is shutting down")
 				}
 			}
-			return result, holdfast.UnlockRequest{}
+			return result
 		}
 		return nil
 	}

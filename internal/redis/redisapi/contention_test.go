@@ -50,8 +50,7 @@ func (s *distantStore) Announce(ctx context.Context, message []byte) bool {
 
 // runCommand runs a command in a session that has no connection.
 func runCommand(s *session, command string) reply {
-	result, _ := s.prepare(strings.Fields(command)).run()
-	return result
+	return s.prepare(strings.Fields(command)).run()
 }
 
 func TestServersShareABusyKey(t *testing.T) {

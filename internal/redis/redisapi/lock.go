@@ -38,20 +38,21 @@ func lock(s *session, j *job, args []string) reply {
 	}
 	access, watched := s.access, s.watched
 	j.keys, j.barrier, j.waits = keys, true, req.Wait > 0
-	j.run = func() (reply, holdfast.UnlockRequest) {
+	j.run = func() reply {
 		ticket := s.server.order.begin(access.ctx, &s.input, j, step{keys: keys, effect: acquires})
 		ticket.yield(access.ctx, req.Exp)
 		ticket.end()
 		grant, err := access.lockInQueue(req)
 		switch {
 		case holdfast.ErrorCode(err) == holdfast.CodeLocked:
-			return nil, holdfast.UnlockRequest{}
+			return nil
 		case err != nil:
-			return toErrorReply(err), holdfast.UnlockRequest{}
+			return toErrorReply(err)
 		}
 		watched.observeGrant(grant.Tokens)
 		versions := lists.Map(grant.Tokens, func(t holdfast.Token) reply { return int64(t.Version) })
-		return list(versions), holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens}
+		j.granted = holdfast.UnlockRequest{UID: req.UID, Tokens: grant.Tokens}
+		return list(versions)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func (q *queue) do(format string, args ...any) reply {
 func send(s *session, command string) reply {
 	j := s.prepare(strings.Fields(command))
 	if j.run != nil {
-		j.reply, j.granted = j.run()
+		j.reply = j.run()
 	}
 	return j.reply
 }

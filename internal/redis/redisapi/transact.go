@@ -47,9 +47,6 @@ func (tx *txn) transact(toCompare, toAcquire, toChange []*entry) error {
 		tx.markRejected(true, done.Queued...)
 		return errChanged
 	}
-	if err == nil && ctx == tx.lockCtx {
-		tx.granted = holdfast.UnlockRequest{UID: t.Owner, Tokens: done.Tokens}
-	}
 	return err
 }
 

@@ -100,9 +100,9 @@ func (q *waiters) reserve(w *waiter, onLeave func()) {
 }
 
 // deliver returns the grant in reply, like readGrant. If ctx is done, the client has disconnected,
-// and deliver revokes the grant instead.
+// and deliver revokes the grant instead, if it is revocable.
 func (s *Store) deliver(ctx context.Context, reply []rueidis.RedisMessage, req holdfast.LockRequest, sent time.Time) (holdfast.Grant, error) {
-	if ctx.Err() != nil {
+	if ctx.Err() != nil && storeapi.Revocable(req.UID) {
 		if args := revocation(req.UID, encodeAsks(req), reply); args != nil {
 			return holdfast.Grant{}, s.revokeUndelivered(ctx, args)
 		}
@@ -220,6 +220,9 @@ func cancellationError(ctx context.Context) error {
 // Retrying is safe because the script is idempotent. It ends only holds that have the versions in
 // args, and it keeps any hold that another response also delivers.
 func (s *Store) revoke(args []string) (storeapi.RevokeResult, error) {
+	if uid := args[0]; !storeapi.Revocable(uid) {
+		return storeapi.RevokeUnknown, nil
+	}
 	args = append(slices.Clone(args), rand.Text()) // a unique ID, by which Redis recognizes a retry of this revocation
 	sent := time.Now()
 	reply, err := s.run(context.Background(), s.scripts.revoke, args...)

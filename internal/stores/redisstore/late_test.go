@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -96,9 +97,8 @@ func TestLostUnlockIsRepeated(t *testing.T) {
 	redistest.Eventually(t, "door and key are free", func() bool { return len(holders(t, other, "door"))+len(holders(t, other, "key")) == 0 })
 }
 
-// The reply to a transaction is lost, so the owner never learns of the hold that the transaction
-// created. That hold must end. The key that the transaction released stays free.
-func TestNewHoldOfALostTransactionEnds(t *testing.T) {
+// The client may read the new key through another server, and then rely on it.
+func TestNewHoldOfALostTransactionStays(t *testing.T) {
 	t.Parallel()
 	s, other, proxy := behindProxy(t)
 	from := lock(t, s, "me", "from", time.Minute)
@@ -114,7 +114,16 @@ func TestNewHoldOfALostTransactionEnds(t *testing.T) {
 	if held := holders(t, other, "from"); len(held) > 0 {
 		t.Fatalf("the transaction has not reached Redis: from is held by %+v", held)
 	}
-	redistest.Eventually(t, "to is free", func() bool { return len(holders(t, other, "to")) == 0 })
+	var cleanedUp atomic.Bool
+	s.retryInBackground(func() error { // runs after any cleanup of the transaction
+		_, err := s.Check(t.Context(), []string{"to"})
+		cleanedUp.Store(err == nil)
+		return err
+	})
+	redistest.Eventually(t, "the server has reconnected", cleanedUp.Load)
+	if held := holders(t, other, "to"); len(held) != 1 {
+		t.Errorf("to is held by %+v, want the transaction's owner", held)
+	}
 }
 
 // A lock request is delayed in the network. Its client retries, gets the lock, and unlocks it. Then

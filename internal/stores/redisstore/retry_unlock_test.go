@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/test/redistest"
 )
 
@@ -93,4 +94,24 @@ func (l *leaving) Err() error {
 		return context.Canceled
 	}
 	return nil
+}
+
+// The estimated time of an unlock can precede the grant, so the test uses the earliest time possible.
+func TestConfirmationDoesNotCancelRetriedUnlock(t *testing.T) {
+	t.Parallel()
+	s := openOver(t, redistest.Start(t).URL())
+	for _, renewals := range []int{0, 1} {
+		token := lock(t, s, "b", "x", time.Minute)
+		result, err := s.Transact(t.Context(), storeapi.Transaction{Confirm: true, Changes: []storeapi.Update{{UID: "b", Token: token}}})
+		if err != nil || !result.Done {
+			t.Fatalf("confirmation: got %+v and %v, want success", result, err)
+		}
+		for range renewals {
+			lock(t, s, "b", "x", time.Minute)
+		}
+		must(t, s, s.scripts.unlockAgain, "b", "1", "x", strconv.FormatUint(token.Version, 10))
+		if held := holders(t, s, "x"); len(held) != renewals {
+			t.Errorf("after %d renewals, x is held by %+v; want a holder only after a renewal", renewals, held)
+		}
+	}
 }

@@ -44,7 +44,7 @@ func (s *Service) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.
 	s.Record.end(id, func(op *Op) {
 		op.setOutcome(err)
 		op.Held = grant.Tokens
-		op.GaveUp = ctx.Err() != nil && !s.ConfirmsWithdrawal
+		op.GaveUp = ctx.Err() != nil && !s.ConfirmsWithdrawal && !s.Redis // SET and scripts are never revoked
 	})
 	return grant, err
 }

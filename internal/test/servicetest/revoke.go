@@ -20,6 +20,7 @@ var revoking = []testCase{
 	{"one answer that arrives keeps the hold", revokeAllButOne},
 	{"an extension keeps the hold, whatever answers are lost", revokeAllAfterExtension},
 	{"a hold that has ended stays ended", revokeEnded},
+	{"a confirmed hold stays, and an ended hold cannot be confirmed", revokeConfirmed},
 }
 
 // revocable locks keys, and returns a function that revokes the grant. The function fails the case
@@ -145,4 +146,36 @@ func revokeAllAfterExtension(c *fixture) {
 	first()
 	second()
 	c.heldBy("x", "a")
+}
+
+func revokeConfirmed(c *fixture) {
+	store := c.store()
+	ctx, cancel := c.callContext()
+	defer cancel()
+	confirm := func(token holdfast.Token) bool {
+		result, err := store.Transact(ctx, storeapi.Transaction{Keep: true, Confirm: true, Changes: []storeapi.Update{{UID: c.name("a"), Token: token}}})
+		c.must(err, "confirm %v", token)
+		return result.Done
+	}
+	// The owner has retried, so two responses contain the holds.
+	req := c.exp(time.Hour).lockRequest("a", []string{"x", "y"})
+	var tokens []holdfast.Token
+	for range 2 {
+		grant, err := store.Lock(ctx, req)
+		c.must(err, "a locks x and y")
+		tokens = grant.Tokens
+	}
+	if !confirm(tokens[0]) {
+		c.t.Errorf("the confirmation of x failed, want success")
+	}
+	for range 2 {
+		_, err := store.Revoke(ctx, req.UID, tokens)
+		c.must(err, "revoke the grant")
+	}
+	c.heldBy("x", "a")
+	c.free("y")
+	c.lock("a", "y")
+	if confirm(tokens[1]) {
+		c.t.Errorf("the revoked hold on y was confirmed, want a failure")
+	}
 }
