@@ -26,7 +26,7 @@ var (
 	duration      = flag.Duration("time", 0, "for how long to check each deployment; zero is a few histories of each workload")
 	pause         = flag.Duration("pause", 0, "idle time after each round of histories")
 	only          = flag.String("only", "", "the only deployment to test")
-	leaderChanges = flag.Bool("leader-changes", false, "depose the cluster's leader in two of three rounds")
+	leaderChanges = flag.Bool("leader-changes", false, "in two of three rounds, depose the cluster's leader, or interrupt the Redis backend or one of its servers")
 	program       = flag.String("program", "", "the binary to test, or a clone of the repository to build; empty is this clone")
 	previous      = flag.String("previous", "", "the binary of an earlier release, for one node of the cluster")
 )
@@ -56,7 +56,8 @@ func TestRedisPortIsLinearizable(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := evidenceDir(t)
-			r := run{t: t, dir: dir, servers: start(site{t, dir, binary}), cluster: name == "cluster-3"}
+			r := run{t: t, dir: dir, servers: start(site{t: t, dir: dir, program: binary}), cluster: name == "cluster-3"}
+			r.model.revokes = r.cluster && *previous != ""
 			r.checkHistories()
 		})
 	}
@@ -91,11 +92,16 @@ func (r *run) checkHistories() {
 	seed := cmp.Or(*seed, rand.Uint64N(1_000_000))
 	r.t.Log("seed", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
+	checkConfirmed := func() {}
+	if !r.model.strict && !r.model.revokes {
+		checkConfirmed = r.startConfirmingClients(seed)
+	}
 	n := 0
 	for began := time.Now(); *duration == 0 && n < 4 || time.Since(began) < *duration; n++ {
-		r.round(n, rng, r.cluster && *leaderChanges && n%3 != 0)
+		r.round(n, rng, len(r.servers) > 1 && *leaderChanges && n%3 != 0)
 		time.Sleep(*pause)
 	}
+	checkConfirmed()
 	r.t.Logf("%d rounds, %d with a leader change; %d operations, of which %d failed", n, r.elections, r.operations, r.failures)
 	if succeeded, turns := r.operations-r.failures, n*len(workloads)*clients*turnsPerClient; succeeded < turns/2 {
 		r.t.Errorf("%d operations succeeded, want at least %d; see %s", succeeded, turns/2, r.dir)
@@ -110,17 +116,23 @@ func (r *run) leadership() leadership {
 }
 
 // round records one history of each workload concurrently, and checks them. If depose is set, it
-// changes the leader while the clients are running.
+// changes the leader while the clients are running, or injects one of the backendFaults. In every
+// other round, the clients of all histories share one connection per server.
 func (r *run) round(n int, rng *rand.Rand, depose bool) {
 	before, servers := r.leadership(), r.servers
 	if depose {
 		// Version 1.1 retries its own clients' commands incorrectly during a leader change.
 		servers = slices.DeleteFunc(slices.Clone(servers), func(s *server) bool { return s.previous })
 	}
+	var shared *sharedPipelines
+	if n%2 == 1 {
+		shared = new(sharedPipelines)
+		defer shared.close()
+	}
 	var histories []*history
 	var running sync.WaitGroup
 	for i, w := range workloads {
-		h := &history{prefix: fmt.Sprintf("history-%d-%d:", n, i), workload: w, began: time.Now(), warmedUp: make(chan struct{})}
+		h := &history{prefix: fmt.Sprintf("history-%d-%d:", n, i), workload: w, shared: shared, began: time.Now(), warmedUp: make(chan struct{})}
 		histories = append(histories, h)
 		for client := range clients {
 			own := rand.New(rand.NewPCG(rng.Uint64(), 0))
@@ -133,7 +145,11 @@ func (r *run) round(n int, rng *rand.Rand, depose bool) {
 		case <-time.After(time.Minute):
 			r.t.Fatalf("the clients make no progress; see %s", r.dir)
 		}
-		pick(rng, leaderFaults...)(r.t, before.leader)
+		if r.cluster {
+			pick(rng, leaderFaults...)(r.t, before.leader)
+		} else {
+			pick(rng, backendFaults...)(r.t, pick(rng, servers...))
+		}
 	}
 	running.Wait()
 
@@ -143,7 +159,7 @@ func (r *run) round(n int, rng *rand.Rand, depose bool) {
 	}
 	for _, h := range histories {
 		r.count(h)
-		r.check(h, depose || elected)
+		r.check(h, depose && r.cluster || elected)
 	}
 }
 
@@ -201,6 +217,7 @@ func TestModelJudgesSequentialHistories(t *testing.T) {
 		"0 WATCH A → OK, 1 DEL A → 0, 0 EXEC GET B → nil":          false,
 		"0 INCR A → -UNKNOWN, 1 GET A → 1":                         true,
 		"0 INCR A → -UNKNOWN, 1 GET A → 2":                         false,
+		"0 INCR A → -UNKNOWN, 1 GET A → 1, 1 GET A → nil":          false,
 		"0 INCR A → -TRYAGAIN, 1 GET A → 1":                        false,
 		"0 INCR A → 1, 1 GET A → nil":                              false,
 		"0 LOST INCR A → 1, 1 DEL A → 1, 0 INCR A → 1":             true,

@@ -15,6 +15,8 @@ The package consists only of tests:
 	model_test.go      WATCH, transactions, and commands that a fault interrupts
 	workload_test.go   the random commands
 	history_test.go    the clients that record a history
+	confirm_test.go    the clients that confirm a lock by reading it
+	pipeline_test.go   the connections, which clients may share
 	servers_test.go    the deployments and their leader changes
 */
 package redischeck

@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"math"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/anishathalye/porcupine"
-	"github.com/tidwall/redcon"
 )
 
 const (
@@ -26,6 +24,7 @@ const (
 type history struct {
 	prefix   string // of the keys
 	workload workload
+	shared   *sharedPipelines // nil if each client has its own connection
 	began    time.Time
 	warmedUp chan struct{} // closed after a quarter of the turns
 
@@ -41,16 +40,25 @@ func (h *history) runClient(client int, rng *rand.Rand, servers []*server) {
 	turns := turnsPerClient
 	for n := 0; n < connectionsPerClient && turns > 0; n++ {
 		s := servers[(client+n)%len(servers)]
-		conn, err := net.Dial("tcp", s.redis)
+		conn, err := h.connect(s)
 		if err != nil {
 			continue
 		}
-		c := &connection{Conn: conn, number: client*connectionsPerClient + n}
+		c := &connection{pipeline: conn, number: client*connectionsPerClient + n}
 		for healthy := true; healthy && turns > 0; turns-- {
-			healthy = h.record(c, h.workload.next(rng, !s.previous))
+			healthy = h.record(c, h.workload.next(rng, !s.previous && h.shared == nil))
 		}
-		conn.Close()
+		if h.shared == nil {
+			conn.close()
+		}
 	}
+}
+
+func (h *history) connect(s *server) (*pipeline, error) {
+	if h.shared == nil {
+		return dial(s)
+	}
+	return h.shared.to(s)
 }
 
 // record runs operations until one fails, and reports whether all have succeeded.
@@ -118,65 +126,26 @@ func (h *history) withLostAttempts(suspects []porcupine.Operation) []porcupine.O
 	return append(all, porcupine.Operation{Input: operation{reply: end}, Call: now, Return: now})
 }
 
-// connection is a Redis client that never retries a command.
+// connection is a client's view of a pipeline, which other clients may share.
 type connection struct {
-	net.Conn
+	*pipeline
 	number, sequence int
 }
 
-// exchange sends commands as one pipeline, and returns the last reply.
+// exchange expands the scripts and key names in commands, sends them, and returns the last reply.
 func (c *connection) exchange(prefix string, commands []string) string {
-	var out []byte
+	var expanded [][]string
 	for _, command := range commands {
 		words := strings.Fields(command)
 		if script, found := scripts[words[0]]; found {
 			words = append([]string{"EVAL", script.lua, "2"}, words[1:]...)
 		}
-		out = redcon.AppendArray(out, len(words))
-		for _, word := range words {
+		for i, word := range words {
 			if slices.Contains(keyNames, word) {
-				word = prefix + word
+				words[i] = prefix + word
 			}
-			out = redcon.AppendBulkString(out, word)
 		}
+		expanded = append(expanded, words)
 	}
-	c.SetDeadline(time.Now().Add(time.Minute))
-	if _, err := c.Write(out); err != nil {
-		return unknown
-	}
-	var in []byte
-	var last redcon.RESP
-	buffer := make([]byte, 1024)
-	for missing := len(commands); missing > 0; {
-		if size, reply := redcon.ReadNextRESP(in); size > 0 {
-			in, last = in[size:], reply
-			missing--
-			continue
-		}
-		n, err := c.Read(buffer)
-		if err != nil {
-			return unknown
-		}
-		in = append(in, buffer[:n]...)
-	}
-	return formatReply(last)
-}
-
-func formatReply(r redcon.RESP) string {
-	switch raw := string(r.Raw); {
-	case raw == "$-1\r\n", raw == "*-1\r\n":
-		return null
-	case strings.HasPrefix(raw, contended):
-		return contended
-	case r.Type == redcon.Error:
-		return strings.Fields(raw)[0]
-	case r.Type == redcon.Array:
-		var elements []string
-		r.ForEach(func(element redcon.RESP) bool {
-			elements = append(elements, formatReply(element))
-			return true
-		})
-		return array(elements)
-	}
-	return r.String()
+	return c.do(replyTimeout, expanded...)
 }

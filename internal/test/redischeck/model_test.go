@@ -47,7 +47,7 @@ const maxConnections = clients * connectionsPerClient
 // key is the state of one key.
 type key struct {
 	value
-	undelivered bool        // its creator got no reply, so the server may release it
+	undelivered bool        // the server may still release it for a client that got no reply
 	attempted   connections // their lost attempts created this key or tried to delete it
 
 	watching connections
@@ -65,7 +65,10 @@ type state struct {
 }
 
 // model specifies real Redis if strict is set, and Holdfast otherwise.
-type model struct{ strict bool }
+type model struct {
+	strict  bool
+	revokes bool // a key may vanish if its creator got no reply, as with servers up to 1.2
+}
 
 func (m model) porcupine() porcupine.Model {
 	seed := maphash.MakeSeed()
@@ -231,7 +234,7 @@ func (m model) commit(s state, op operation) (next []state) {
 		if x.written[i] {
 			k.write(x.values[i])
 		}
-		k.undelivered = k.undelivered || c.created[i] && op.reply == unknown
+		k.undelivered = k.undelivered || m.revokes && c.created[i] && op.reply == unknown
 	}
 	return append(next, s)
 }
@@ -261,7 +264,7 @@ func (m model) loseAttempt(s state, op operation) []state {
 		}
 		if c.created[i] || c.deleted[i] && !creates {
 			k.attempted |= me
-			k.undelivered = k.undelivered || creates
+			k.undelivered = k.undelivered || m.revokes && creates
 		}
 	}
 	return []state{s}
