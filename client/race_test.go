@@ -217,6 +217,21 @@ func TestRacesEndOnASlowLinkAndResumeOnAFastOne(t *testing.T) {
 	}
 }
 
+// The race is won just before the renewal's timeout, so the resent renewal times out too.
+func TestResentRenewalDoesNotDiscreditTheWinner(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		w.withBalancer(client.Options{})
+		held := w.hold()
+		w.network.standStill("faulty")
+		w.network.setLatency(900 * time.Millisecond)
+		time.Sleep(time.Minute)
+		w.wantHeld(held)
+		if total := w.network.connections(); total != 2 {
+			t.Errorf("got %d connections, want the first and the winner", total)
+		}
+	})
+}
+
 // A cut-off node responds to pings, and the stream of a bound lock is never retired.
 func TestBoundLockSurvivesACutOffNode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {

@@ -194,7 +194,7 @@ func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([
 		return s.result(call, pending, response, context.DeadlineExceeded)
 	}
 	if !call.isLock() {
-		if call.isRenewal() && ctx.Err() == context.DeadlineExceeded || context.Cause(ctx) == errHalfTime {
+		if call.isRenewal() && !call.delayed && ctx.Err() == context.DeadlineExceeded || context.Cause(ctx) == errHalfTime {
 			s.missedCall.Store(pending.received + 1)
 		}
 		return s.abandon(pending, ctx.Err())
