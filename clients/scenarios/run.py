@@ -63,6 +63,18 @@ The runner executes the remaining steps itself:
     name ADDRESS…   sets the addresses of the host name of the `named` setup
     proxy move ADDRESS
                     closes all connections, and listens only at this address
+    balancer silence N
+                    makes the open connections go silent, and new ones too
+                    until the driver has started N more WebSocket handshakes
+    balancer reject N
+                    closes all connections, and rejects new ones with 503
+                    until the driver has started N more WebSocket handshakes
+    balancer stall MS
+                    holds back all data for MS, beginning with the next call
+                    on a stream. New connections hang from then on.
+    balancer slow MS
+                    delays each response and each pong by MS
+    balancer calm N waits for N pongs in a row without a WebSocket handshake
 
 The first line of a scenario may select a setup:
 
@@ -71,6 +83,8 @@ The first line of a scenario may select a setup:
                     an http:// URL
     http            the server rejects streams, so calls use plain HTTP
     busy            like http, and the server rejects a fourth waiting request
+    balanced N      the driver gets N URLs of a load balancer. A driver whose
+                    last argument is `http` has no streams, and skips this.
     named HOST      the driver, `run` and the runner's own synchronous client
                     reach the proxy by this host name. The scenario runs with
                     and without TLS, each time in a private network.
@@ -97,6 +111,7 @@ HERE = Path(__file__).parent
 sys.path[:0] = [str(HERE.parent / "python")]
 
 import network  # noqa: E402
+from balancer import Balancer  # noqa: E402
 from holdfast_lock import Client  # noqa: E402
 from owners import TIMEOUT, Command, Driver  # noqa: E402
 from tests.harness import BINARY, Proxy, Server, eventually  # noqa: E402
@@ -128,6 +143,7 @@ BUSY = ["--max-under-way", "4", "--keep-places", "1ms"]
 SETUPS = {
     "disk": DISK,
     "tls": DISK,
+    "balanced": ["-N"],
     "http": ["-N", *ONE_STREAM],
     "busy": [*DISK, *ONE_STREAM, *BUSY],
     # A server that listens only on loopback rejects other host names.
@@ -167,6 +183,10 @@ class Scenario:
         self.run_env = {}  # overrides the settings of `holdfast run`
         if setup == "named":
             env = self.run_env = self.prepare_name(*options)
+        if setup == "balanced":
+            self.balancer = Balancer(self.server.port, int(options[0]))
+            self.connections.append(self.balancer)
+            env = {"HOLDFAST_SERVER": self.balancer.url}
         self.driver = Driver(command, self.proxy.url, self.seats, env)
         self.peer = peer
         self.others = {}  # single-owner processes, by owner name
@@ -307,6 +327,9 @@ class Scenario:
     def do_name(self, *addresses):
         network.set_addresses(self.host, addresses)
 
+    def do_balancer(self, verb, argument):
+        getattr(self.balancer, verb)(argument)
+
     def do_proxy(self, verb, argument=None):
         if verb == "time-out":
             self.time_out(argument)
@@ -407,6 +430,14 @@ def scenarios():
     return found
 
 
+def without_setup(found, setup):
+    return {
+        name: lines
+        for name, lines in found.items()
+        if lines[0].split()[0] != setup
+    }
+
+
 def create_seats(path):
     db = sqlite3.connect(path)
     db.executescript(SEATS)
@@ -431,11 +462,9 @@ def main(command):
     found = scenarios()
     if not network.is_available() and not os.environ.get("HOLDFAST_TEST_ALL"):
         print("scenarios with host names are skipped: they need namespaces")
-        found = {
-            name: lines
-            for name, lines in found.items()
-            if not lines[0].startswith("named ")
-        }
+        found = without_setup(found, "named")
+    if command[-1] == "http":
+        found = without_setup(found, "balanced")
     failed = 0
     with ThreadPoolExecutor(AT_ONCE) as pool:
         for name, why in zip(found, pool.map(run, found.values())):
