@@ -18,7 +18,7 @@ import (
 )
 
 // agentArgument is the first argument that makes the test binary run as an [agent]. The agent uses
-// the Go client, or the holdfast binary if its path follows. Further arguments are flags of holdfast run.
+// the Go client, or the holdfast binary if its path follows.
 const agentArgument = "agent"
 
 // agentClient executes the commands of an agent.
@@ -73,7 +73,7 @@ func runAgent() {
 
 func newAgentClient(args []string) (agentClient, error) {
 	if len(args) > 0 {
-		return cliAgent{program: args[0], runFlags: args[1:]}, nil
+		return cliAgent{program: args[0]}, nil
 	}
 	locks, err := client.FromEnv()
 	return goAgent{locks}, err
@@ -132,10 +132,7 @@ func (a goAgent) watch(key string) error {
 	return errors.New("the event stream has ended")
 }
 
-type cliAgent struct {
-	program  string
-	runFlags []string
-}
+type cliAgent struct{ program string }
 
 func (a cliAgent) hold(key string, release <-chan struct{}) error {
 	return a.runUntil(release, key)
@@ -147,7 +144,7 @@ func (a cliAgent) job(key string, ttl time.Duration, release <-chan struct{}) er
 
 func (a cliAgent) runUntil(release <-chan struct{}, key string, flags ...string) error {
 	const script = `trap 'echo lost "$0"; exit 1' TERM; echo granted "$0"; read -r _ || true`
-	command := exec.Command(a.program, slices.Concat([]string{"run", "--quiet", "-k", key}, a.runFlags, flags, []string{"--", "sh", "-c", script, key})...)
+	command := exec.Command(a.program, slices.Concat([]string{"run", "--quiet", "-k", key}, flags, []string{"--", "sh", "-c", script, key})...)
 	command.Stdout, command.Stderr = os.Stdout, os.Stderr
 	stdin, err := command.StdinPipe()
 	if err != nil {

@@ -56,13 +56,9 @@ func (s *testbed) clientSettings(servers ...*netns.Host) []string {
 // agentsOf is like agents, but takes the complete list of servers.
 func (s *testbed) agentsOf(on *netns.Host, servers ...*netns.Host) []*agent {
 	env, via := s.clientSettings(servers...), "-via-"+servers[0].Name
-	cli := []string{os.Args[0], agentArgument, s.d.Program}
-	if servers[0] == s.service {
-		cli = append(cli, "--patience=15s") // as docs/load-balancers.md recommends
-	}
 	return []*agent{
 		s.startAgent("go"+via, on, env, os.Args[0], agentArgument),
-		s.startAgent("cli"+via, on, env, cli...),
+		s.startAgent("cli"+via, on, env, os.Args[0], agentArgument, s.d.Program),
 		s.startAgent("python"+via, on, env, pythonProgram(), "agent.py"),
 		s.startAgent("typescript"+via, on, env, "node", "agent.mjs", typescriptClient),
 	}

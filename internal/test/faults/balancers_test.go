@@ -94,6 +94,9 @@ func (p readinessProbe) run(ctx context.Context, server string, report func(isRe
 
 // startService imitates the Service in deploy/kubernetes. It sends each new connection to a node that
 // passes the readiness probe. It neither retries a connection attempt nor closes a connection.
+//
+// A machine that loses power runs no more probes, so Kubernetes keeps its pod in the Service for about
+// a minute. The imitation keeps such a node until the test ends.
 func (s *testbed) startService() {
 	const port = 3000
 	s.must(s.service.Balance(port, s.nodes...))
@@ -102,7 +105,7 @@ func (s *testbed) startService() {
 	update := func(node *netns.Host, isReady bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		if unready[node] == !isReady {
+		if unready[node] == !isReady || s.deadMachine.Load() == node {
 			return
 		}
 		unready[node] = !isReady

@@ -21,23 +21,21 @@ type route string
 
 const (
 	viaList    route = "list"
+	viaName    route = "name" // one host name that resolves to all nodes
 	viaHAProxy route = "HAProxy"
 	viaNginx   route = "nginx"
 	viaService route = "Service"
 )
 
-// balancerSettings are the settings that docs/load-balancers.md recommends for the nodes.
-var balancerSettings = []string{"KEEP_PLACES=20s"}
-
-// setups lists the routes. Those that need the same settings on the nodes share a cluster.
+// setups lists the routes that share a cluster. All nodes and clients use default settings.
 var setups = []struct {
 	name   string
 	site   Site
 	routes []route
 }{
-	{"direct", Site{}, []route{viaList}},
-	{"TLS", Site{Settings: balancerSettings}, []route{viaHAProxy, viaNginx, viaService}},
-	{"plain", Site{Settings: balancerSettings, PlainAPI: true}, []route{viaHAProxy, viaNginx}},
+	{"direct", Site{}, []route{viaList, viaName}},
+	{"TLS", Site{}, []route{viaHAProxy, viaNginx, viaService}},
+	{"plain", Site{PlainAPI: true}, []route{viaHAProxy, viaNginx}},
 }
 
 // outage is what happens to a node.
@@ -48,9 +46,11 @@ const (
 	powerLoss     outage = "power loss"
 	freeze        outage = "freeze"
 	isolation     outage = "isolation"
+	stall         outage = "stall"
+	stallAndHang  outage = "stall with hanging handshakes"
 )
 
-// nodeEvent is an outage of a follower or of the leader. A rolling restart affects all nodes.
+// nodeEvent is an outage of a follower or of the leader. A rolling restart and a stall affect all nodes.
 type nodeEvent struct {
 	name     string
 	outage   outage
@@ -66,26 +66,18 @@ var nodeEvents = []nodeEvent{
 	{name: "leader freezes", outage: freeze, ofLeader: true},
 	{name: "follower is isolated", outage: isolation, routine: []string{"direct", "TLS", "plain"}},
 	{name: "leader is isolated", outage: isolation, ofLeader: true},
+	{name: "all nodes stall", outage: stall, routine: []string{"direct"}},
+	{name: "all nodes stall and handshakes hang", outage: stallAndHang, routine: []string{"TLS"}},
 }
 
-// mustSurvive reports whether a contender has enough time to recover, whichever node its load balancer
-// chooses and whenever the health checks run. docs/load-balancers.md states the other cases as limits.
+// mustSurvive reports whether a contender must keep its lock or its queue position. The failure of a
+// single node has no exemptions.
 func (s *testbed) mustSurvive(c *contender, via route, e nodeEvent) bool {
-	// The CLI allows a third of the TTL for a renewal, which is less than the libraries do.
-	isCLI := strings.HasPrefix(c.agent.Name, "cli")
-	switch {
-	case e.outage == restartInTurn:
-		return true
-	case c.ttl < 20*time.Second:
-		// An election that needs several rounds can take longer than a third of the TTL.
-		return via == viaList && !(isCLI && e.ofLeader)
-	case via == viaNginx:
-		// nginx notices only a failed connection attempt, and its HTTP sample reuses connections.
-		return e.outage == powerLoss && !s.d.PlainAPI
-	case via == viaService && isCLI:
-		return c.waits || c.ttl >= time.Minute
+	if e.outage == stallAndHang && via == viaHAProxy {
+		return false // HAProxy may close the connections of stalled nodes
 	}
-	return true
+	// A stall plus an election that needs several rounds can use up the time for a renewal.
+	return c.waits || s.stallRecovery < 1500*time.Millisecond
 }
 
 // TestProductionFailover combines each route with each event, for owners and waiters of every client.
@@ -136,15 +128,18 @@ func (s *testbed) testFailover(routes []route, e nodeEvent) {
 	var agents []*agent
 	agentsVia := map[route][]*agent{}
 	for _, via := range routes {
-		agentsVia[via] = s.openRoute(via)
+		agentsVia[via] = s.openRoute(via, victim)
 		agents = append(agents, agentsVia[via]...)
 	}
 	var callers, redisOwners []*agent
-	perRole := len(s.nodes)  // a load balancer spreads the contenders over the nodes
-	failoverTime := *longTTL // by then, an owner has either failed over or lost its lock
+	perRole := len(s.nodes)    // a load balancer spreads the contenders over the nodes
+	failoverTime := defaultTTL // by then, an owner has either failed over or lost its lock
 	if slices.Contains(routes, viaList) {
-		perRole, failoverTime = 1, defaultTTL
-		callers, redisOwners = s.connectedAgents(victim), []*agent{s.redisAgent(s.clients[0])}
+		perRole = 1
+		callers = s.connectedAgents(victim)
+		if e.outage != stall && e.outage != stallAndHang { // redis-py reconnects after each timeout
+			redisOwners = []*agent{s.redisAgent(s.clients[0])}
+		}
 	}
 	if e.outage == restartInTurn {
 		perRole, failoverTime = 1, 0 // it reaches every contender, and ends with a pause
@@ -156,9 +151,10 @@ func (s *testbed) testFailover(routes []route, e nodeEvent) {
 	withProcessors(func(release func()) {
 		var checks sync.WaitGroup
 		defer checks.Wait()
-		checks.Go(func() { w.checkExclusion(time.Now().Add(*longTTL + 5*time.Second)) })
+		checks.Go(func() { w.checkExclusion(time.Now().Add(lossTime + 5*time.Second)) })
+		failedOver := time.Now().Add(failoverTime)
 		s.cause(e.outage, victim)
-		time.AfterFunc(failoverTime, release)
+		time.AfterFunc(time.Until(failedOver), release)
 		if len(callers) > 0 {
 			checks.Go(func() { s.t.Logf("next lock: %v", s.lockAndUnlock(callers, "after")) })
 		}
@@ -177,7 +173,7 @@ func (s *testbed) testFailover(routes []route, e nodeEvent) {
 }
 
 // openRoute starts the route's load balancer if necessary, and returns agents of every kind that use it.
-func (s *testbed) openRoute(via route) []*agent {
+func (s *testbed) openRoute(via route, victim *netns.Host) []*agent {
 	agents := func(servers ...*netns.Host) []*agent {
 		return append(s.agentsOf(s.clients[0], servers...), s.asyncioAgent(s.clients[0], servers...))
 	}
@@ -190,6 +186,9 @@ func (s *testbed) openRoute(via route) []*agent {
 			s.lockAndUnlock([]*agent{s.redisAgentVia(s.clients[0], s.nginx)}, "proxied")
 		}
 		return agents(s.nginx)
+	case viaName:
+		s.headless.ResolveTo(s.nodesFrom(victim)...)
+		return agents(s.headless)
 	case viaService:
 		s.startService()
 		return agents(s.service)
@@ -197,7 +196,7 @@ func (s *testbed) openRoute(via route) []*agent {
 	return append(agents(s.nodesFrom(s.leader)...), agents(s.nodesFrom(s.follower)...)...)
 }
 
-// cause starts an outage. Except for a rolling restart, the outage lasts until the test ends.
+// cause starts an outage. Except for a rolling restart or a stall, the outage lasts until the test ends.
 func (s *testbed) cause(o outage, victim *netns.Host) {
 	switch o {
 	case restartInTurn:
@@ -208,7 +207,17 @@ func (s *testbed) cause(o outage, victim *netns.Host) {
 			s.must(s.server(node).Start(s.t.Context()))
 			time.Sleep(6 * time.Second)
 		}
+	case stall:
+		s.stallAllNodes()
+	case stallAndHang:
+		// This imitates a large fleet of clients, whose handshakes queue up after a stall.
+		s.must(s.clients[0].Drop("tcp flags syn"))
+		expired := time.After(defaultTTL)
+		s.stallAllNodes()
+		<-expired
+		s.must(s.clients[0].Drop())
 	case powerLoss:
+		s.deadMachine.Store(victim)
 		s.must(s.powerOff(victim))
 	case freeze:
 		s.server(victim).Pause()
@@ -220,6 +229,21 @@ func (s *testbed) cause(o outage, victim *netns.Host) {
 			s.must(peer.Drop(netns.From(victim)))
 		}
 	}
+}
+
+// stallAllNodes pauses the whole cluster for as long as the manual allows with the default TTL.
+func (s *testbed) stallAllNodes() {
+	for _, node := range s.nodes {
+		s.server(node).Pause()
+	}
+	time.Sleep(3 * time.Second)
+	for _, node := range s.nodes {
+		s.server(node).Resume()
+	}
+	resumed := time.Now()
+	s.operatorLock("recovered", "operator")
+	s.stallRecovery = time.Since(resumed)
+	s.t.Logf("the cluster granted a lock %v after the stall", s.stallRecovery.Round(time.Millisecond))
 }
 
 var markedDown = regexp.MustCompile(`holdfast/\w+ is DOWN`)

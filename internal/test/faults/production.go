@@ -33,6 +33,7 @@ type machines struct {
 	nameServers    []*netns.Host
 	balancer       *netns.Host // runs HAProxy
 	nginx, service *netns.Host // for other load balancers, which a test may start
+	headless       *netns.Host // provides only its name, which a test may resolve to the nodes
 	ops            *netns.Host // the machine of the test itself, which is exempt from faults
 
 	haproxy  *Process
@@ -42,7 +43,7 @@ type machines struct {
 
 func production(s Site) (*Deployment, error) {
 	// The nodes come first, so that they get the addresses in the sample proxy configurations.
-	network, err := netns.New(s.Dir, "n1", "n2", "n3", "c1", "c2", "c3", "ns1", "ns2", "lb", "ops", "nginx", "service")
+	network, err := netns.New(s.Dir, "n1", "n2", "n3", "c1", "c2", "c3", "ns1", "ns2", "lb", "ops", "nginx", "service", "headless")
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +52,7 @@ func production(s Site) (*Deployment, error) {
 	d.machines = &machines{
 		d: d, network: network, tokens: map[string]string{},
 		nodes: hosts[0:3], clients: hosts[3:6], nameServers: hosts[6:8], balancer: network.Host("lb"), ops: network.Host("ops"),
-		nginx: network.Host("nginx"), service: network.Host("service"),
+		nginx: network.Host("nginx"), service: network.Host("service"), headless: network.Host("headless"),
 	}
 	if err := d.machines.install(); err != nil {
 		d.machines.close()
@@ -83,7 +84,7 @@ func (m *machines) createCredentials() error {
 	if err := m.d.issueCertificate("peers", "peer", names...); err != nil {
 		return err
 	}
-	if err := m.d.issueCertificate("api", "server", append(names, m.balancer.FullName(), m.nginx.FullName(), m.service.FullName())...); err != nil {
+	if err := m.d.issueCertificate("api", "server", append(names, m.balancer.FullName(), m.nginx.FullName(), m.service.FullName(), m.headless.FullName())...); err != nil {
 		return err
 	}
 	for name, permissions := range map[string]string{
@@ -122,7 +123,6 @@ func (m *machines) addNode(h *netns.Host) error {
 		if !m.d.PlainAPI {
 			command.Env = append(command.Env, "TLS_CERT=api/server.pem", "TLS_KEY=api/server-key.pem", "JOIN_CA="+m.ca())
 		}
-		command.Env = append(command.Env, m.d.Settings...)
 		return command
 	}
 	m.d.Processes = append(m.d.Processes, p)

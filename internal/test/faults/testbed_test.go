@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -100,6 +101,9 @@ type testbed struct {
 	// These are the roles of the nodes at the start. The survivor is a follower that never fails.
 	leader, follower, survivor *netns.Host
 	operator                   *client.Client // connects to the survivor
+
+	deadMachine   atomic.Pointer[netns.Host] // the victim of a powerLoss outage
+	stallRecovery time.Duration              // from the end of a stall until the next grant
 }
 
 func newTestbed(t *testing.T, program string) *testbed {

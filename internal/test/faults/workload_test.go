@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -22,11 +21,10 @@ func (r role) String() string {
 	return fmt.Sprint("owner-", r.ttl)
 }
 
-var longTTL = flag.Duration("long-ttl", 20*time.Second, "the TTL that TestProductionFailover tests besides the default")
-
 const defaultTTL = 10 * time.Second
 
-func roles() []role { return []role{{ttl: defaultTTL}, {ttl: *longTTL}, {waits: true, ttl: *longTTL}} }
+// roles returns the roles of each agent's contenders.
+func roles() []role { return []role{{ttl: defaultTTL}, {waits: true, ttl: defaultTTL}} }
 
 // contender is one job of an agent, with its own key. It makes no other calls, which could help it to
 // notice a failure.

@@ -31,6 +31,23 @@ func (n *Network) UseNameServers(servers ...*Host) error {
 	return n.configureResolver("", resolvConf.String())
 }
 
+// ResolveTo makes the name servers return the addresses of the targets for the name of h, as they do
+// for a headless Service in Kubernetes.
+func (h *Host) ResolveTo(targets ...*Host) {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	h.resolvesTo = targets
+}
+
+func (h *Host) nameTargets() []*Host {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	if h.resolvesTo == nil {
+		return []*Host{h}
+	}
+	return h.resolvesTo
+}
+
 // serveNames responds to DNS queries until conn is closed.
 func (n *Network) serveNames(conn net.PacketConn) {
 	packet := make([]byte, 1500)
@@ -63,10 +80,12 @@ func (n *Network) resolve(query dnsmessage.Message) *dnsmessage.Message {
 	case h == nil:
 		response.RCode = dnsmessage.RCodeNameError
 	case question.Type == dnsmessage.TypeA:
-		response.Answers = []dnsmessage.Resource{{
-			Header: dnsmessage.ResourceHeader{Name: question.Name, Class: dnsmessage.ClassINET},
-			Body:   &dnsmessage.AResource{A: h.Addr().As4()},
-		}}
+		for _, target := range h.nameTargets() {
+			response.Answers = append(response.Answers, dnsmessage.Resource{
+				Header: dnsmessage.ResourceHeader{Name: question.Name, Class: dnsmessage.ClassINET},
+				Body:   &dnsmessage.AResource{A: target.Addr().As4()},
+			})
+		}
 	}
 	return response
 }

@@ -14,9 +14,10 @@ import (
 type Host struct {
 	Name string
 
-	network *Network
-	number  int // the last byte of the host's address
-	space   *namespace
+	network    *Network
+	number     int // the last byte of the host's address
+	space      *namespace
+	resolvesTo []*Host // see ResolveTo
 }
 
 // FullName returns the name under which the other hosts resolve h.
