@@ -185,6 +185,12 @@ const searchTimeout = 3 * time.Minute
 // check fails the test if h is not linearizable, or if the search does not finish.
 func (r *run) check(h *history, leaderChanged bool) {
 	model := r.model.porcupine()
+	// Often, none of the operations with an unknown outcome has taken effect. The full search would try
+	// that explanation last.
+	known := slices.DeleteFunc(h.withLostAttempts(nil), func(op porcupine.Operation) bool { return op.Input.(operation).reply == unknown })
+	if porcupine.CheckOperationsTimeout(model, known, searchTimeout/10) == porcupine.Ok {
+		return
+	}
 	result, info := porcupine.CheckOperationsVerbose(model, h.withLostAttempts(nil), searchTimeout)
 	for _, suspects := range h.suspects() {
 		if !leaderChanged || result != porcupine.Illegal {
