@@ -72,6 +72,10 @@ class StallTest(TestCase):
     def test_renewal_uses_the_old_stream_although_there_are_more_servers(self):
         self.survive_stall(self.proxy(), self.proxy(), self.proxy())
 
+    def test_long_attempt_does_not_count_as_idle_time(self):
+        self.enterContext(mock.patch.object(_keeper, "IDLE", 0.3))
+        self.survive_stall(self.proxy())
+
     def test_first_renewal_uses_the_stream_of_the_lock_request(self):
         for module in _keeper, _keeper_stream:
             self.enterContext(mock.patch.object(module, "IDLE", 60))
