@@ -85,7 +85,7 @@ func TestPageOpenedWithoutAQuorumSaysNoLeader(t *testing.T) {
 	needs.Long(t)
 	const problem = "there is no leader: 2 of 3 nodes are needed"
 	s := serve(t, func(next http.Handler) http.Handler {
-		next = answering(`{"cluster":"c","id":"n1","term":3,"applied":7,"problem":"`+problem+`","nodes":[{"id":"n1","peer":"a:1","role":"follower","lag":0}]}`)(next)
+		next = answering(`{"cluster":"c","id":"n1","term":3,"applied":7,"problem":"` + problem + `","nodes":[{"id":"n1","peer":"a:1","role":"follower","lag":0}]}`)(next)
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/locks" {
 				refuse(w, http.StatusServiceUnavailable, `{"error":"unavailable","message":"`+problem+`"}`)
