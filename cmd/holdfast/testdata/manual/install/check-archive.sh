@@ -8,6 +8,6 @@ broken_links() {
 PATH=$PWD:$path
 [ "$(ls -A | tr '\n' ' ')" = ".env.example LICENSE README.md SECURITY.md THIRD_PARTY_NOTICES deploy docs holdfast openapi.yaml sbom.cdx.json " ] &&
 	take_a_lock "$PWD/holdfast" &&
-	holdfast version | grep '^holdfast v1.2.0 ' &&
+	holdfast version | grep '^holdfast v1.3.0 ' &&
 	! broken_links | grep . &&
 	cd ../../..
