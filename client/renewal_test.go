@@ -54,3 +54,25 @@ func TestOwnerSurvivesAStallOfAllNodes(t *testing.T) {
 		}
 	}
 }
+
+// The leader, "two", loses power. The renewal at "follower" times out during the election, so the
+// client moves on to "two", but the retry succeeds on the stream that is still open.
+func TestClientReturnsToTheServerThatRenewedItsLock(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		follower := &faultyNode{Store: w.store}
+		w.network.serve(t, "follower", follower)
+		w.network.serve(t, "two", w.store)
+		w.client = w.network.client(t, "follower", "two", "one")
+		held := w.hold()
+		w.network.standStill("two")
+		follower.fault.Store(&nodeFault{delay: 2100 * time.Millisecond})
+		time.Sleep(4 * time.Second)
+		follower.fault.Store(nil)
+		time.Sleep(time.Minute)
+		w.wantHeld(held)
+		began := time.Now()
+		if err := held.Unlock(t.Context()); err != nil || time.Since(began) > 0 {
+			t.Errorf("Unlock returned %v after %v, want success without a delay", err, time.Since(began))
+		}
+	})
+}
