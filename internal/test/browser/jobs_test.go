@@ -253,3 +253,18 @@ func TestJobsViewSaysWhatIsUnknown(t *testing.T) {
 		s.browse(screen{width: 1280, height: 800, hash: "#view=jobs"}).waitLive().wantShown("jobs", test.want...)
 	}
 }
+
+func TestCommaStaysWithALongMachineName(t *testing.T) {
+	t.Parallel()
+	s := serve(t)
+	s.finishRun("analytics-warehouse-nightly-export-eu-central-29540280-x7k2p", "export/1", "failed with status 3")
+	p := s.browse(screen{width: 390, height: 844}).waitLive()
+	p.wantShown("failures", "x7k2p")
+	p.want(`(() => {
+		const machine = document.querySelector("#failure-list .machine");
+		const comma = new Range();
+		comma.setStart(machine.nextSibling, 0);
+		comma.setEnd(machine.nextSibling, 1);
+		return comma.getBoundingClientRect().left > machine.getBoundingClientRect().left;
+	})()`, "true")
+}
