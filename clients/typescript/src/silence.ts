@@ -52,6 +52,11 @@ export class SilenceDetector {
     this.#pongTimeout = pongTimeout;
   }
 
+  /** A pong is overdue, and nothing has arrived since its ping. */
+  get silent(): boolean {
+    return this.#state === "silent";
+  }
+
   /** Records a call that is sent at `time`. `first` means that no other call is in flight. */
   noteCall(time: number, first: boolean): void {
     if (first && this.#state === "listening") this.#since = time;

@@ -6,7 +6,10 @@ import net from "node:net";
 import { join } from "node:path";
 import { ReadableStream } from "node:stream/web";
 import { suite, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Holdfast } from "holdfast-client";
+import { PongTimeout } from "../dist/commonjs/silence.js";
+import { disableRaces } from "./relay.js";
 import { newCertificate, serve, serveHTTP, until, untilWaiting } from "./server.js";
 import { respond, useVirtualTime } from "./virtual.js";
 
@@ -78,6 +81,27 @@ suite("a silent WebSocket", { timeout: 120_000, skip }, () => {
     await direct.unlock(await first);
     await second;
   });
+
+  for (const paused of [true, false]) {
+    test(`is left for a server that responds over HTTP ${paused ? "while races are paused" : "but rejects streams"}`, async (t) => {
+      if (paused) disableRaces(t);
+      const relay = await serveRelay(t, (await serve(t)).url);
+      const next = await serveHTTP(t, (_, response) => response.end(JSON.stringify({ locked: true })));
+      t.mock.timers.enable({ apis: ["setInterval"] });
+      const holdfast = new Holdfast([relay.url, next]);
+      await holdfast.check("x");
+      const silences = t.mock.method(PongTimeout.prototype, "noteSilence");
+      relay.silent = true;
+      const checking = holdfast.check("x", { signal: AbortSignal.timeout(30_000) });
+      await until(() => silences.mock.callCount() > 0);
+      // Five beats are too few for the call or the stream to time out.
+      for (let beats = 0; beats < 5 && relay.resets === 0; beats++) {
+        await sleep(1_000);
+        t.mock.timers.tick(1_000);
+      }
+      assert.equal(await checking, true);
+    });
+  }
 
   for (const secure of [false, true]) {
     test(`is reset, unlike one that the program closes, ${secure ? "with" : "without"} TLS`, async (t) => {
