@@ -21,6 +21,9 @@ func (tx *txn) resumeOrDrop(t *ticket) error {
 		// Releases are limited by what the keys hold.
 	case !changesHeld, slices.ContainsFunc(tx.entries, (*entry).hasNewOwner):
 		return errDisconnected // a disconnected client acquires nothing
+	case tx.messages != nil:
+		// A semaphore that counts its free permits releases one by counting up. Only the message to
+		// its waiters distinguishes that from an ordinary counter.
 	case t.order.abandoned.Load() >= maxAbandoned:
 		return errDisconnected
 	}

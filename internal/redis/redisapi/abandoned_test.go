@@ -21,6 +21,7 @@ func TestAbandonedCommandsDoNotPileUp(t *testing.T) {
 		{"'set','free','v','NX'", 0},
 		{"'hset','owners','new',1", 0},
 		{"'incrby','count',1", maxAbandoned},
+		{"'publish','released',redis.call('incrby','count',1)", abandoned},
 		{"'decr','count'", abandoned},
 		{"'hincrby','owners','old',-1", abandoned},
 		{"'hdel','owners','old'", abandoned},
