@@ -73,28 +73,8 @@ func (tx *txn) withOtherOwners(database int, masked []*entry) *txn {
 // other keys, because a client that finds its value in one key knows that LOCK has acquired them all.
 func (tx *txn) confirm(entries []*entry) error {
 	t := storeapi.Transaction{Owner: tx.newUID(), Keep: true, Confirm: true}
-	included := map[string]bool{}
-	include := func(uid, note string, token holdfast.Token) {
-		if !included[token.Key] {
-			included[token.Key] = true
-			t.Changes = append(t.Changes, storeapi.Update{UID: uid, Token: token, Note: note})
-		}
-	}
-	owners := map[uint64]string{} // by the version of the grant
 	for _, e := range entries {
-		owners[e.version] = e.uid
-		include(e.uid, e.note, holdfast.Token{Key: e.key, Version: e.version})
-	}
-	for version, uid := range owners {
-		req := holdfast.ListRequest{UID: uid, Limit: holdfast.MaxPage, Waiters: 1}
-		for lock, err := range storeapi.Scope(nil).Locks(tx.ctx, tx.server.trusted, req) {
-			if err != nil {
-				return err
-			}
-			if len(lock.Holders) > 0 && lock.Holders[0].Version == version {
-				include(uid, lock.Holders[0].Note, holdfast.Token{Key: lock.Key, Version: version})
-			}
-		}
+		t.Changes = append(t.Changes, storeapi.Update{UID: e.uid, Token: holdfast.Token{Key: e.key, Version: e.version}, Note: e.note})
 	}
 	result, err := tx.server.trusted.Transact(tx.ctx, t)
 	switch {

@@ -2,8 +2,10 @@ package redisapi
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"holdfast"
@@ -100,4 +102,34 @@ func TestRedisReadDoesNotConfirmHTTPLock(t *testing.T) {
 	c.expect("GET a", valueOfHTTPLock("u"))
 	loseReply(t, store, "a")
 	c.expect("GET a", "(nil)")
+}
+
+// callCounter is a store that counts its listings and transactions.
+type callCounter struct {
+	storeapi.Store
+	calls atomic.Int32
+}
+
+func (s *callCounter) List(ctx context.Context, req holdfast.ListRequest) (holdfast.Page, error) {
+	s.calls.Add(1)
+	return s.Store.List(ctx, req)
+}
+
+func (s *callCounter) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
+	s.calls.Add(1)
+	return s.Store.Transact(ctx, t)
+}
+
+// A read starts over if one of its locks ends before the confirmation. With a call for each lock, a
+// read of many busy keys would never finish.
+func TestReadConfirmsAllLocksInOneCall(t *testing.T) {
+	store := &callCounter{Store: newMemory(t)}
+	c := dial(t, serve(t, store, Options{}))
+	for i := range 3 {
+		c.expect(fmt.Sprintf("LOCK %s%d 600000 0 k%d", ownValue, i, i), "[…")
+	}
+	c.expect("MGET k0 k1 k2", "["+ownValue+"…")
+	if got := store.calls.Load(); got != 1 {
+		t.Errorf("the confirmation took %d calls, want 1", got)
+	}
 }

@@ -157,7 +157,7 @@ func revokeConfirmed(c *fixture) {
 		c.must(err, "confirm %v", token)
 		return result.Done
 	}
-	// The owner has retried, so two responses contain the holds.
+	// The owner has retried, so two responses contain the holds. Its hold on z is from another grant.
 	req := c.exp(time.Hour).lockRequest("a", []string{"x", "y"})
 	var tokens []holdfast.Token
 	for range 2 {
@@ -165,17 +165,20 @@ func revokeConfirmed(c *fixture) {
 		c.must(err, "a locks x and y")
 		tokens = grant.Tokens
 	}
+	other, err := store.Lock(ctx, c.exp(time.Hour).lockRequest("a", []string{"z"}))
+	c.must(err, "a locks z")
 	if !confirm(tokens[0]) {
 		c.t.Errorf("the confirmation of x failed, want success")
 	}
-	for range 2 {
-		_, err := store.Revoke(ctx, req.UID, tokens)
-		c.must(err, "revoke the grant")
+	for _, lost := range [][]holdfast.Token{tokens, tokens, other.Tokens} {
+		_, err := store.Revoke(ctx, req.UID, lost)
+		c.must(err, "revoke %v", lost)
 	}
 	c.heldBy("x", "a")
-	c.free("y")
-	c.lock("a", "y")
-	if confirm(tokens[1]) {
-		c.t.Errorf("the revoked hold on y was confirmed, want a failure")
+	c.heldBy("y", "a")
+	c.free("z")
+	c.lock("a", "z")
+	if confirm(other.Tokens[0]) {
+		c.t.Errorf("the revoked hold on z was confirmed, want a failure")
 	}
 }
