@@ -87,3 +87,13 @@ func TestConfirmationDoesNotCancelLateRelease(t *testing.T) {
 		t.Errorf("a late release would end %v, want %v", got, tokens)
 	}
 }
+
+func TestConfirmationFailsWhileAnotherKeyOfTheGrantIsBeingRevoked(t *testing.T) {
+	e := New(0)
+	e.StartClock()
+	tokens := e.Apply(&table.Command{Op: table.Lock, UID: "u", Keys: holdfast.Keys("x", "y"), Exp: time.Hour}).Tokens
+	e.undelivered("u", tokens[1:])
+	if e.confirm([]storeapi.Update{{UID: "u", Token: tokens[0]}}) {
+		t.Error("the confirmation succeeded, want a failure")
+	}
+}

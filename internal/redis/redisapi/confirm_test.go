@@ -50,6 +50,8 @@ func TestLockThatAReplyHasShownIsNotRevoked(t *testing.T) {
 				{lockBoth, "MULTI; GET a; EXEC", "2"},
 				{lockBoth, compare + "MINE", "2"},
 				{lockBoth, "EVAL return{err=redis.call('get','a')} 0", "2"},
+				{lockBoth, "EVAL return(redis.call('get','a')=='MINE')and(redis.call('del','a'))and(error('mine')) 0", "2"},
+				{lockBoth, "EVAL assert((redis.call('get','a')=='MINE')or(redis.call('set','c',1))) 0", "2"},
 				{lockBoth, "EVAL redis.call('set','c',redis.call('get','a')) 0", "2"},
 				{lockBoth, "EVAL redis.call('publish','c',redis.call('get','a')) 0", "2"},
 
@@ -132,4 +134,17 @@ func TestReadConfirmsAllLocksInOneCall(t *testing.T) {
 	if got := store.calls.Load(); got != 1 {
 		t.Errorf("the confirmation took %d calls, want 1", got)
 	}
+}
+
+// failedTransactions is a store whose transactions all have an unknown outcome.
+type failedTransactions struct{ storeapi.Store }
+
+func (failedTransactions) Transact(context.Context, storeapi.Transaction) (storeapi.TransactionResult, error) {
+	return storeapi.TransactionResult{}, holdfast.Unknown(holdfast.Unavailable(nil, "the leader has changed"))
+}
+
+func TestLockIsNotShownIfItsConfirmationFails(t *testing.T) {
+	c := dial(t, serve(t, failedTransactions{newMemory(t)}, Options{}))
+	c.expect("LOCK "+ownValue+" 600000 0 a", "[…")
+	c.expect("GET a", "-TRYAGAIN…")
 }
