@@ -117,6 +117,26 @@ func TestWaiterLeavesDeadServerWithinFourSeconds(t *testing.T) {
 	}
 }
 
+func TestWaiterLeavesDeadServerWhileRacesArePaused(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		w.network.serve(t, "two", w.store)
+		w.client = w.network.client(t, "one", "two")
+		w.check()
+		w.network.setCut(true) // the client loses a race
+		time.AfterFunc(6*time.Second, func() { w.network.setCut(false) })
+		w.check()
+		time.Sleep(2 * time.Second)
+
+		const at = 3100 * time.Millisecond
+		failure := time.Now().Add(at)
+		time.AfterFunc(at, func() { w.network.standStill("one") })
+		w.waitBehind(at + time.Second)
+		if took := time.Since(failure); took < 2*time.Second || took > 4*time.Second {
+			t.Errorf("failed over after %v; want between 2s (no race) and 4s", took)
+		}
+	})
+}
+
 func TestWaiterStaysUnlessAnotherServerIsBetter(t *testing.T) {
 	withTwoServers(t, func(t *testing.T, w *world, resets *atomic.Int32) {
 		// Both servers become equally slow, so no new connection overtakes a pong.

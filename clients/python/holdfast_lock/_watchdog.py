@@ -7,7 +7,7 @@ blocks, so both threads and coroutines can use this module.
 import math
 from collections.abc import Callable
 
-from . import _clock
+from . import _clock, _health
 from ._race import Dial, Race
 from ._service import Service
 from ._wire import PING, Server
@@ -35,6 +35,7 @@ class Watchdog:
         self._pong_factor = 1  # the factor that applies to the last ping
         self._last_ping = b"", -math.inf  # its payload and its time
         self._recovered = -math.inf  # when data last ended a race
+        self._down: _health.DownCheck | None = None  # set while pinged
 
     def call_sent(self, now: float, was_idle: bool = True) -> None:
         if was_idle or now + QUIET < self._ping_at:
@@ -46,6 +47,7 @@ class Watchdog:
             if self.race.is_active:
                 self._recovered = now
             self.race.close()
+            self._down = None
             self.pinged = self._race_at = math.inf
 
     def pong_received(self, payload: bytes) -> None:
@@ -85,3 +87,17 @@ class Watchdog:
             self._service.pong_factor = factor
             self.race.after_silence(self._server)
         return min(self._race_at - now, self.race.check())
+
+    def check_server(self) -> float:
+        """Works like `DownCheck.check`, but only while a pong is overdue and
+        races are paused or another server rejects streams. Waiting requests
+        then still move in time to keep their queue positions."""
+        if self.pinged == math.inf:
+            return math.inf
+        self._down = self._down or _health.DownCheck(
+            self._service, self._server, _health.STREAM
+        )
+        may_win = self.race.is_active and not self.race.http_server
+        is_paused = _clock.now() < self._service.no_race_until
+        will_race = self._race_at < math.inf and not is_paused
+        return math.inf if may_win or will_race else self._down.check()

@@ -94,6 +94,23 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
                 await eventually_async(lambda: was_reset(first))
                 self.assertEqual(self.current(locks), self.server.url)
 
+    async def test_waiter_moves_while_races_are_paused(self):
+        first = self.proxy()
+        locks = self.client([first.url, self.server.url])
+        async with self.waiting(locks):
+            service_of(locks._settings).no_race_until = float("inf")
+            first.freeze()
+            await eventually_async(lambda: was_reset(first))
+            self.assertEqual(self.current(locks), self.server.url)
+
+    async def test_waiter_moves_to_a_server_without_websockets(self):
+        first, second = self.proxy(), self.proxy(HTTPProxy)
+        locks = self.client([first.url, second.url])
+        async with self.waiting(locks):
+            first.freeze()
+            await eventually_async(lambda: was_reset(first))
+            self.assertEqual(self.current(locks), second.url)
+
     async def test_call_without_a_wait_moves_too(self):
         first = self.proxy()
         locks = self.client([first.url, self.server.url])
