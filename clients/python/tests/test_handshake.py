@@ -1,6 +1,7 @@
 """Which failures of the TLS handshake the client retries."""
 
 import asyncio
+import itertools
 import socket
 import ssl
 import subprocess
@@ -69,6 +70,15 @@ class HandshakeTest(unittest.TestCase):
         sock = mock.Mock()
         sock.recv.side_effect = ssl.SSLError("timed out")
         self.assertRaises(TimeoutError, _sockets.receive, sock, 0.1)
+
+    def test_handshake_timeout_of_eventlet_is_retried(self):
+        errors = itertools.chain(
+            [ssl.SSLError("timed out")], itertools.repeat(mock.DEFAULT)
+        )
+        wrap = mock.Mock(wraps=self.tls.wrap_socket, side_effect=errors)
+        url = self.url_of(Proxy(self.server.port))
+        with mock.patch.object(self.tls, "wrap_socket", wrap):
+            self.assertFalse(check(Client, url, self.tls))
 
     def test_wrong_ca_or_scheme_is_not_retried(self):
         plain = Server()
