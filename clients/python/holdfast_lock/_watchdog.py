@@ -18,8 +18,9 @@ QUIET, PING_INTERVAL = 0.5, 1.0
 
 # A race starts if nothing arrives for PONG_TIMEOUT seconds after a ping. Each
 # race multiplies that time by two, so that a slow link cannot cause endless
-# races. A prompt pong or response resets the factor.
+# races. A pong or a response within _PROMPT seconds resets the factor.
 PONG_TIMEOUT, _MAX_PONG_FACTOR = 0.5, 8
+_PROMPT = PONG_TIMEOUT / 2
 
 
 class Watchdog:
@@ -59,7 +60,7 @@ class Watchdog:
     def round_trip_ended(self, sent: float) -> None:
         """Records the response to a call or ping from the time `sent`."""
         service = self._service
-        if service.pong_factor > 1 and _clock.now() - sent < PONG_TIMEOUT:
+        if service.pong_factor > 1 and _clock.now() - sent < _PROMPT:
             service.pong_factor = 1
 
     def excuses(self, sent: float) -> bool:

@@ -80,6 +80,10 @@ class RaceTest(unittest.TestCase):
         raced = [self.pong_after(delay) for delay in delays]
         self.assertEqual(raced, [False, True, True, False, False, False, True])
 
+    def test_round_trips_around_the_pong_timeout_cause_one_race(self):
+        raced = [self.pong_after(delay) for delay in (0.6, 0.4) * 3]
+        self.assertEqual(raced, [True] + [False] * 5)
+
     def test_pong_timeout_is_bounded(self):
         raced = [self.pong_after(4.1) for _ in range(6)]
         self.assertEqual(raced, [True] * 6)
