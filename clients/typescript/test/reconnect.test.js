@@ -4,6 +4,7 @@ import { Buffer } from "node:buffer";
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { suite, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { Holdfast } from "holdfast-client";
 import { ReconnectLimit } from "../dist/reconnect.js";
 import { disableRaces } from "./relay.js";
@@ -58,6 +59,7 @@ for (const [name, options] of [["a stream", {}], ["plain HTTP", { headers: { "x-
       const waiter = holdfast.lock("x", { wait: 120_000 });
       await untilWaiting(direct, "x", 1);
       await Promise.all(["a", "b", "c"].map((key) => holdfast.check(key)));
+      await setImmediate(); // fetch reuses a connection only in the next turn of the event loop
       return { proxy, holdfast, handOver: () => Promise.all([waiter, direct.unlock(grant)]) };
     }
 
