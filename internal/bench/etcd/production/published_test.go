@@ -12,7 +12,7 @@ func TestManualShowsThePublishedResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, parts := range map[string][]string{
-		"benchmarks.md":  {r.loadTable(), r.fleetTable(), r.securityTable(), r.powerLossTable()},
+		"benchmarks.md":  r.tables(),
 		"benchmarks.svg": {r.chart()},
 	} {
 		text, err := os.ReadFile("../../../../docs/" + name)
