@@ -7,6 +7,9 @@ export function useVirtualTime(t) {
   epoch += 3_600_000;
   t.mock.timers.enable({ apis: ["setTimeout", "Date"], now: epoch });
   t.mock.method(performance, "now", () => Date.now());
+  // Let background retries reach their next virtual timer before the real clock returns. They would
+  // otherwise continue on real timers, and keep the process running.
+  t.after(() => new Promise(setImmediate));
   return async (ms) => {
     for (let passed = 0; passed < ms; passed += 50) {
       await new Promise(setImmediate);
