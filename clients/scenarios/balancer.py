@@ -40,6 +40,9 @@ class Balancer:
             for listener in self.listeners
         )
 
+    def hang(self):
+        self.unlucky = float("inf")
+
     def silence(self, unlucky):
         self.unlucky = int(unlucky)
         shut_down(list(self.servers))
@@ -51,7 +54,7 @@ class Balancer:
     def stall(self, ms):
         self.stalls = True
         eventually(lambda: not self.running.is_set(), TIMEOUT)
-        self.unlucky = float("inf")
+        self.hang()
         time.sleep(int(ms) / 1000)
         self.running.set()
 

@@ -63,6 +63,7 @@ The runner executes the remaining steps itself:
     name ADDRESS…   sets the addresses of the host name of the `named` setup
     proxy move ADDRESS
                     closes all connections, and listens only at this address
+    balancer hang   makes all new connections hang
     balancer silence N
                     makes the open connections go silent, and new ones too
                     until the driver has started N more WebSocket handshakes
@@ -327,8 +328,8 @@ class Scenario:
     def do_name(self, *addresses):
         network.set_addresses(self.host, addresses)
 
-    def do_balancer(self, verb, argument):
-        getattr(self.balancer, verb)(argument)
+    def do_balancer(self, verb, *arguments):
+        getattr(self.balancer, verb)(*arguments)
 
     def do_proxy(self, verb, argument=None):
         if verb == "time-out":

@@ -30,6 +30,8 @@ class Watchdog:
         self.race = Race(service, dial)
         # When a ping was sent after which nothing has arrived, or infinity.
         self.pinged = math.inf
+        # When the last ping that has received its pong was sent.
+        self.alive_at = -math.inf
         self._service = service
         self._server = server
         self._ping_at = self._race_at = math.inf
@@ -54,6 +56,7 @@ class Watchdog:
     def pong_received(self, payload: bytes) -> None:
         expected, sent = self._last_ping
         if payload == expected:
+            self.alive_at = sent
             self._ping_at = _clock.now() + PING_INTERVAL
             self.round_trip_ended(sent)
 

@@ -107,6 +107,19 @@ print(len(os.listdir("/dev/fd")) - before)
                 await locks.check("a")
         self.assertEqual(self.proxy.accepted, 1)
 
+    async def test_thread_keeps_its_connection_after_a_long_wait(self):
+        """A new one could reach a failed node until the grant has expired."""
+        def wait():
+            with Client(self.proxy.url, patience=0).hold("queued", exp=9):
+                pass
+
+        async with AsyncClient(self.server.url).hold("queued"):
+            waiter = asyncio.create_task(asyncio.to_thread(wait))
+            await self.await_waiters("queued", 1)
+            await asyncio.sleep(_sockets.IDLE + 0.5)
+            self.proxy.ignores = 1
+        await waiter
+
     def test_client_that_was_closed_leaves_its_holds(self):
         with Client(self.proxy.url) as locks:
             block = locks.hold("kept", exp=3)
