@@ -129,6 +129,9 @@ func (w *workload) finish() {
 func (w *workload) complete(c *contender) error {
 	overtaken := func() bool { return w.rival.report("granted", c.key) != "" }
 	eventually(func() bool { return c.reported("granted") || c.reported("failed") || overtaken() })
+	if c.waits && c.reported("granted") {
+		time.Sleep(c.ttl) // the first renewal may need a new connection while the node is still down
+	}
 	lost, wasOvertaken := c.reported("lost"), overtaken()
 	c.agent.send("release", c.key)
 	switch {
