@@ -115,6 +115,8 @@ func TestLongestWaitingLeadsToFreeLocks(t *testing.T) {
 
 	p.js(`location.hash = "search=Production"`)
 	p.wantText(links, "History of Production; History of deploy/production")
+	// The links can come from the previous response, so wait for the new one.
+	p.want(`performance.getEntriesByType("resource").some((e) => e.name.includes("/history?search=Production"))`, "true")
 	p.want(`performance.getEntriesByType("resource").filter((e) => e.name.includes("/locks?") && e.name.includes("search=Production")).length > 2`, "true")
 	if asked := p.requests("GET /history?"); len(asked) != 3 {
 		t.Errorf("%q, want one when the page is opened, one for the prefix and one for the search, however often the list is requested", asked)
