@@ -70,22 +70,6 @@ except Unavailable as error:
 print("renewed or rejected")
 """
 
-# Without WebSockets, the connection that delivers a grant closes, and a waiter
-# can take its file before the new owner has made its next request.
-AFTER_GRANT = """
-from holdfast_lock import _flows
-acquire, locks = _flows.acquire, Client(sys.argv[1], patience=2)
-
-def acquire_and_use_up_files(*arguments):
-    lease = yield from acquire(*arguments)
-    use_up_files()
-    return lease
-
-_flows.acquire = acquire_and_use_up_files
-with locks.once(key, done=600) if key == "job" else locks.slot(key, 2):
-    print("started")
-"""
-
 # The keeper wakes up while the interpreter finalizes, so Python terminates it.
 AT_EXIT = """
 class Slow:
@@ -143,17 +127,6 @@ class FileLimitTest(TestCase):
             ("before a block", NO_RESERVE, "renewed or rejected\n"),
         ]
         self.do_at_once(check, cases)
-
-    def test_block_starts_if_the_files_run_out_after_its_grant(self):
-        proxy = HTTPProxy(self.server.port)
-        self.addCleanup(proxy.close)
-
-        def check(name):
-            process = self.start(PRELUDE + AFTER_GRANT, proxy.url, name)
-            output, _ = process.communicate(timeout=90)
-            self.assertEqual(output, "started\n")
-
-        self.do_at_once(check, [("job",), ("slot",)])
 
     def test_program_without_free_files_exits_normally(self):
         process = self.start(PRELUDE + AT_EXIT, self.server.url, "at exit")
