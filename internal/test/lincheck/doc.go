@@ -8,7 +8,7 @@ It works with every store. Package faults runs the workload while it injects fau
 A [Recorder] records when each call started and returned, on one monotonic clock. A call takes
 effect at some moment between those two times. A call with an unknown outcome stays open: it may
 take effect at any later moment, or never. The workload's clients do not retry (see [Service]), so
-each call in the history is exactly one request.
+each call in the history is one request, unless the client replaces its stream during the call.
 
 # Checks
 

@@ -70,9 +70,9 @@ type Op struct {
 	// is retried if its server stops, or if its hold expires before the grant is delivered.
 	Retried bool `json:"again,omitempty"`
 
-	// MayRemainQueued indicates that a lock request was rejected, but that an earlier attempt may
+	// MayRemainQueued indicates that a lock request has returned, but that an earlier attempt may
 	// still be queued. This happens if the server of that attempt has stopped and the leader has
-	// not noticed yet.
+	// not noticed yet, or if the attempt was delayed on a stream that the client has replaced.
 	MayRemainQueued bool `json:"left,omitempty"`
 
 	// GaveUp indicates that the caller stopped waiting before the lock request returned. The

@@ -227,7 +227,7 @@ func (d *invariantChecker) versionsGrow() {
 // mayHaveCreatedHold reports whether the lock call op may have created the hold that laterOp
 // observed. It considers only calls whose outcome is uncertain.
 func (op *Op) mayHaveCreatedHold(laterOp *Op) bool {
-	return op.Outcome == Open || op.Retried && op.Outcome != Done && (op.MayRemainQueued || op.Return >= laterOp.Call)
+	return op.Outcome == Open || op.Retried && (op.MayRemainQueued || op.Outcome != Done && op.Return >= laterOp.Call)
 }
 
 // noOverlap checks rule 2: two conflicting holds never exist at the same time.

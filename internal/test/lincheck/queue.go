@@ -108,7 +108,8 @@ func (d *invariantChecker) grantedInOrder() {
 		var queue []*Op // the waiters ahead of w
 		for _, w := range get.Waiters {
 			op := ended[ownerKey{w.UID, key}]
-			if op == nil {
+			// A waiter whose call has returned may be a late attempt, with a position of its own.
+			if op == nil || op.MayRemainQueued && op.Return < get.Return {
 				continue
 			}
 			for _, ahead := range queue {

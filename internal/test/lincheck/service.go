@@ -12,7 +12,7 @@ import (
 
 // Service wraps a lock service and records all calls to it. The wrapped service is stored in the To
 // field. It must not retry, because each call in the history has to correspond to exactly one
-// request.
+// request. The exception is a client that resends its calls on a new stream; see Service.reconnects.
 type Service struct {
 	To     holdfast.Service
 	Record *Recorder
@@ -40,13 +40,24 @@ func (s *Service) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.
 		Kind: Lock, UID: req.UID, Asks: slices.Clone(req.Keys),
 		Exp: req.Exp.Milliseconds(), Wait: req.Wait.Milliseconds(), Within: req.Within,
 	})
+	reconnects := s.reconnects()
 	grant, err := s.To.Lock(ctx, req)
 	s.Record.end(id, func(op *Op) {
 		op.setOutcome(err)
+		op.MayRemainQueued = op.MayRemainQueued || s.reconnects() > reconnects
 		op.Held = grant.Tokens
 		op.GaveUp = ctx.Err() != nil && !s.ConfirmsWithdrawal && !s.Redis // SET and scripts are never revoked
 	})
 	return grant, err
+}
+
+// reconnects returns how often s.To has replaced its stream, or zero if it does not count that. If
+// the number grows during a call, the server may still read an earlier attempt from the old stream.
+func (s *Service) reconnects() int64 {
+	if to, counts := s.To.(interface{ Reconnects() int64 }); counts {
+		return to.Reconnects()
+	}
+	return 0
 }
 
 // goClient is implemented by [client.Client] and the types that embed it.
