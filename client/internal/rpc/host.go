@@ -30,29 +30,25 @@ func (h *host) endpoints() []*endpoint {
 	return []*endpoint{h.byName}
 }
 
-// setAddresses updates the host's resolved addresses, and reports whether its set of endpoints
-// changed. An address that was already known keeps its endpoint.
-func (h *host) setAddresses(found []string) (changed bool) {
+// setAddresses updates the host's resolved addresses. An address that was already known keeps its
+// endpoint and its place in the failover order, because name servers may shuffle their responses.
+func (h *host) setAddresses(found []string) {
 	port := cmp.Or(h.byName.url.Port(), map[string]string{"http": "80", "https": "443"}[h.byName.url.Scheme])
 	var endpoints []*endpoint
-	for _, address := range found {
-		address = net.JoinHostPort(address, port)
-		has := func(e *endpoint) bool { return e.url.Host == address }
-		if slices.ContainsFunc(endpoints, has) {
-			continue
+	for _, e := range h.addresses {
+		if slices.Contains(found, e.url.Hostname()) {
+			endpoints = append(endpoints, e)
 		}
-		if i := slices.IndexFunc(h.addresses, has); i >= 0 {
-			endpoints = append(endpoints, h.addresses[i])
-		} else {
-			endpoints, changed = append(endpoints, h.connect(address)), true
+	}
+	for _, ip := range found {
+		if !slices.ContainsFunc(endpoints, func(e *endpoint) bool { return e.url.Hostname() == ip }) {
+			endpoints = append(endpoints, h.connect(net.JoinHostPort(ip, port)))
 		}
 	}
 	if len(endpoints) < 2 {
 		endpoints = nil
 	}
-	changed = changed && endpoints != nil || len(endpoints) != len(h.addresses)
 	h.addresses = endpoints
-	return changed
 }
 
 // isName reports whether server's host is a DNS name that may resolve to several servers, as

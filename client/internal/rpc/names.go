@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/client/internal/clock"
+	"holdfast/internal/platform/timing"
 )
 
 const (
@@ -17,11 +18,34 @@ const (
 	lookUpEvery = time.Second // the minimum interval between DNS lookups
 )
 
-// lookUpNames resolves the host names, at most once per lookUpEvery. It reports whether the set of
-// endpoints changed.
-func (s *servers) lookUpNames() (changed bool) {
+// followNames keeps the addresses current during a failover, because servers may have returned with
+// new addresses, as Kubernetes pods do. It looks up the names in the background, so the failover
+// never waits for a name server. A DNS cache may be some seconds behind, so the lookup is repeated
+// until ctx is done.
+//
+// A list of URLs with one address each needs no such lookups, because each dial resolves its name.
+func (s *servers) followNames(ctx context.Context) {
+	s.mu.Lock()
+	needed := s.hasSharedName() || len(s.hosts) == 1 && s.hosts[0].connect != nil
+	s.mu.Unlock()
+	if !needed {
+		return
+	}
+	go func() {
+		s.lookUpNames()
+		for timing.Sleep(ctx, lookUpEvery) {
+			s.lookUpNames()
+		}
+	}()
+}
+
+// lookUpNames resolves the host names and updates s.all, at most once per lookUpEvery. If a lookup
+// is running, lookUpNames waits for that lookup instead.
+func (s *servers) lookUpNames() {
+	s.lookingUp <- struct{}{}
+	defer func() { <-s.lookingUp }()
 	if s.lookedUp != (clock.Instant{}) && s.lookedUp.Elapsed() < lookUpEvery {
-		return false
+		return
 	}
 	found := s.resolveHosts()
 	s.lookedUp = clock.Now()
@@ -30,11 +54,10 @@ func (s *servers) lookUpNames() (changed bool) {
 	for i, h := range s.hosts {
 		// If the lookup returned nothing, DNS may be down, so the host keeps its old addresses.
 		if len(found[i]) > 0 {
-			changed = h.setAddresses(found[i]) || changed
+			h.setAddresses(found[i])
 		}
 	}
 	s.rebuild()
-	return changed
 }
 
 // resolveHosts looks up the host names concurrently, and returns the addresses of each host.
