@@ -1,0 +1,318 @@
+"""Executes the steps of one scenario; run.py describes them."""
+
+import json
+import os
+import re
+import resource
+import select
+import signal
+import socket
+import sqlite3
+import ssl
+import subprocess
+import time
+from http.client import HTTPConnection
+
+import network
+from balancer import Balancer
+from holdfast_lock import Client
+from owners import TIMEOUT, Command, Driver
+from tests.harness import BINARY, Proxy, Server, eventually
+
+# The commands that are forwarded to a driver.
+COMMANDS = {
+    "hold",
+    "give-up",
+    "check",
+    "unlock",
+    "lock",
+    "upgrade",
+    "once",
+    "finish",
+    "finish-late",
+    "fail",
+    "book",
+    "text",
+}
+
+# Server flags for each setup. ONE_STREAM allows a single stream, which the
+# runner's own client takes. The driver then has to use plain HTTP.
+DISK = ["--data-dir", "data"]
+ONE_STREAM = ["--max-streams-per-address", "1"]
+BUSY = ["--max-under-way", "4", "--keep-places", "1ms"]
+SETUPS = {
+    "disk": DISK,
+    "tls": DISK,
+    "balanced": ["-N"],
+    "http": ["-N", *ONE_STREAM],
+    "busy": [*DISK, *ONE_STREAM, *BUSY],
+    # A server that listens only on loopback rejects other host names.
+    "named": ["-N", "-H", "0.0.0.0", "--insecure"],
+}
+
+# The response of a node that is starting.
+STARTING = (
+    b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 58\r\n"
+    b"Retry-After: 1\r\nConnection: close\r\n\r\n"
+    b'{"error":"unavailable","message":"the server is starting"}'
+)
+
+SEATS = """
+CREATE TABLE IF NOT EXISTS holdfast_fence (
+    key text PRIMARY KEY, version bigint NOT NULL
+);
+CREATE TABLE IF NOT EXISTS seat (id bigint PRIMARY KEY, who text NOT NULL);
+INSERT INTO seat VALUES (1, '') ON CONFLICT DO NOTHING;
+"""
+
+
+class Scenario:
+    """One run of a scenario, with its own server, proxy and processes."""
+
+    def __init__(self, command, peer, lines):
+        self.lines = lines
+        setup, *options = lines[0].split()
+        self.server = Server(*SETUPS.get(setup, ["-N"]))
+        self.proxy = Proxy(self.server.port)
+        self.locks = Client(self.server.url)
+        self.seats = os.path.join(self.server.directory, "seats.db")
+        self.connections = []  # kept open until the scenario ends
+        if setup in ("http", "busy"):
+            self.request("GET", "/events").getresponse()
+        env = self.prepare_tls() if setup == "tls" else {}
+        self.run_env = {}  # overrides the settings of `holdfast run`
+        if setup == "named":
+            env = self.run_env = self.prepare_name(*options)
+        if setup == "balanced":
+            self.balancer = Balancer(self.server.port, int(options[0]))
+            self.connections.append(self.balancer)
+            env = {"HOLDFAST_SERVER": self.balancer.url}
+        self.driver = Driver(command, self.proxy.url, self.seats, env)
+        self.peer = peer
+        self.others = {}  # single-owner processes, by owner name
+        self.keys = {}
+
+    def request(self, method, path, body=None):
+        """Sends a request, and returns its connection."""
+        connection = HTTPConnection("127.0.0.1", self.server.port, TIMEOUT)
+        self.connections.append(connection)
+        connection.request(method, path, body and json.dumps(body))
+        return connection
+
+    def prepare_tls(self, *names):
+        """Creates certificates, and returns the driver's environment."""
+        for arguments in ["ca"], ["server", "server", "127.0.0.1", *names]:
+            subprocess.run(
+                [BINARY, "cert", *arguments],
+                cwd=self.server.directory,
+                capture_output=True,
+                check=True,
+            )
+        self.ca = os.path.join(self.server.directory, "certs", "ca.pem")
+        secure = self.proxy.url.replace("http:", "https:")
+        return {
+            "HOLDFAST_SERVER": f"{secure},{self.proxy.url}",
+            "HOLDFAST_CA": self.ca,
+            "NODE_EXTRA_CA_CERTS": self.ca,
+        }
+
+    def prepare_name(self, host, scheme):
+        """Makes the clients use a host name, and returns their environment."""
+        self.host = host
+        env, context = {}, None
+        if scheme == "https":
+            env = self.prepare_tls(host)
+            self.secure()
+            context = ssl.create_default_context(cafile=self.ca)
+        url = self.proxy.url.replace("http://127.0.0.1", f"{scheme}://{host}")
+        self.locks = Client(url, tls=context)
+        return {**env, "HOLDFAST_SERVER": url}
+
+    def run(self):
+        try:
+            for number, line in enumerate(self.lines, 1):
+                try:
+                    self.step(*line.split())
+                except Exception as error:
+                    reason = error if str(error) else type(error).__name__
+                    return f"{number}: {line}: {reason}"
+        finally:
+            for process in [self.driver, *self.others.values()]:
+                process.end()
+            for connection in self.connections:
+                connection.close()
+            self.proxy.close()
+            self.server.remove()
+
+    def step(self, subject, verb="", *arguments):
+        if subject in SETUPS:
+            return
+        if verb == "book":
+            create_seats(self.seats)
+        special = getattr(self, f"do_{subject}", None)
+        if special:
+            special(verb, *arguments)
+        elif subject == "run" and verb == "once":
+            self.others["run"] = Command(
+                self.server.url, *arguments, self.run_env
+            )
+        elif verb in COMMANDS:
+            if verb == "hold":
+                self.keys[subject] = arguments[0]
+            line = " ".join([subject, verb, *arguments])
+            self.process_of(subject).write(line)
+        elif verb == "extended":
+            self.extended(self.keys[subject])
+        else:
+            self.process_of(subject).expect(subject, verb)
+
+    def process_of(self, subject):
+        if subject == "peer" and subject not in self.others:
+            self.others[subject] = Driver(
+                self.peer, self.server.url, self.seats
+            )
+        return self.others.get(subject, self.driver)
+
+    def extended(self, key):
+        def left():
+            return self.locks.get(key).holders[0].exp
+
+        last = [left()]
+
+        def grew():
+            before, last[0] = last[0], left()
+            return last[0] > before
+
+        eventually(grew, TIMEOUT)
+
+    def do_waiters(self, key, count):
+        def reached():
+            return len(self.locks.get(key).waiters) == int(count)
+
+        eventually(reached, TIMEOUT)
+
+    def do_free(self, key):
+        def empty():
+            state = self.locks.get(key)
+            return not state.holders and not state.waiters
+
+        eventually(empty, TIMEOUT)
+
+    def do_force(self, key):
+        self.locks.force(key)
+
+    def do_other(self, verb, key):
+        if verb == "hold":
+            self.locks.lock(key, exp=600)
+        else:
+            eventually(lambda: self.enqueue(key), TIMEOUT)
+
+    def enqueue(self, key):
+        """Sends a lock request that waits, and returns whether it was queued.
+        A busy server may reject it, because the driver's retries compete with
+        it for the server's capacity."""
+        uid = f"other-{len(self.connections)}"
+        body = {"uid": uid, "keys": key, "wait": 600_000, "exp": 600_000}
+        connection = self.request("POST", "/lock", body)
+        while uid not in [w.uid for w in self.locks.get(key).waiters]:
+            rejected, _, _ = select.select([connection.sock], [], [], 0.05)
+            if rejected:
+                return False
+        return True
+
+    def do_crowd(self, key, count):
+        for number in range(int(count)):
+            self.driver.write(f"crowd-{number} hold {key}")
+
+    def do_name(self, *addresses):
+        network.set_addresses(self.host, addresses)
+
+    def do_balancer(self, verb, *arguments):
+        getattr(self.balancer, verb)(*arguments)
+
+    def do_proxy(self, verb, argument=None):
+        if verb == "time-out":
+            self.time_out(argument)
+        elif verb == "detour":
+            self.detour()
+        elif verb == "move":
+            _, port = self.proxy.listener.getsockname()
+            self.proxy.close()
+            self.proxy = Proxy(self.server.port, (argument, port))
+        else:
+            self.proxy.cut()
+
+    def time_out(self, key):
+        def waited():
+            return [waiter.waited for waiter in self.locks.get(key).waiters]
+
+        def sent_again():
+            since_cut = time.monotonic() - cut
+            return any(seconds <= since_cut + 0.5 for seconds in waited())
+
+        # Clients assume a proxy timeout only after a wait of at least 1 s.
+        eventually(lambda: any(seconds > 1.2 for seconds in waited()), TIMEOUT)
+        cut = time.monotonic()
+        self.proxy.cut()
+        eventually(sent_again, TIMEOUT)
+
+    def detour(self):
+        paths = []
+        with socket.create_server(("127.0.0.1", 0)) as node:
+            node.settimeout(TIMEOUT)
+            _, self.proxy.target = node.getsockname()
+            self.proxy.cut()
+            while len(paths) < 2:
+                connection, _ = node.accept()
+                self.connections.append(connection)
+                request = connection.recv(1 << 16)
+                paths += re.findall(rb"^\w+ (/stream|/lock) ", request)
+                if len(paths) == 2:
+                    self.proxy.target = self.server.port
+                connection.sendall(STARTING)
+        assert paths[0] == paths[1], f"the waiter requested {paths}"
+
+    def do_server(self, verb, count=0):
+        if verb == "restart":
+            self.server.kill()
+            self.server.start()
+        elif verb == "secure":
+            self.secure()
+        elif verb == "rejected":
+            goal = self.rejections() + int(count)
+            eventually(lambda: self.rejections() >= goal, TIMEOUT)
+        else:
+            getattr(self.server, verb)()
+
+    def secure(self):
+        self.server.kill()
+        self.server.arguments += (
+            "--tls-cert", "certs/server.pem",
+            "--tls-key", "certs/server-key.pem",
+        )
+        self.server.start()
+        context = ssl.create_default_context(cafile=self.ca)
+        url = f"https://127.0.0.1:{self.server.port}"
+        self.locks = Client(url, tls=context)
+
+    def rejections(self):
+        connection = self.request("GET", "/metrics")
+        metrics = connection.getresponse().read().decode()
+        connection.close()
+        counter = r'_count{operation="lock_wait",outcome="limit"} (\d+)'
+        return sum(map(int, re.findall(counter, metrics)))
+
+    def do_client(self, verb, count=0):
+        if verb == "files":
+            limits = int(count), int(count)
+            pid = self.driver.process.pid
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+            return
+        names = {"pause": "STOP", "resume": "CONT", "kill": "KILL"}
+        self.driver.process.send_signal(getattr(signal, "SIG" + names[verb]))
+
+
+def create_seats(path):
+    db = sqlite3.connect(path)
+    db.executescript(SEATS)
+    db.close()
