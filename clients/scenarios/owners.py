@@ -28,11 +28,14 @@ class Driver:
             bufsize=1,
         )
         self.said = {}
+        self.unsupported = False  # whether it has reported that word
         threading.Thread(target=self._read, daemon=True).start()
 
     def _read(self):
         for line in self.process.stdout:
             name, word = line.split()
+            if word == "unsupported":
+                self.unsupported = True
             self.of(name).put(word)
 
     def of(self, name):

@@ -1,7 +1,14 @@
-"""Runs the scenarios in list.txt: run.py [--peer "DRIVER…"] DRIVER…
+"""Tests a client library with the scenarios in list.txt.
 
-A driver is a program that wraps one client library. It reads one command per
-line from standard input, and reports the results on standard output:
+Set HOLDFAST_TEST_SERVER to the path of the holdfast binary. Each scenario
+starts its own server and its own driver.
+
+A driver is a program that wraps one client library. It connects to the
+comma-separated URLs in $HOLDFAST_SERVER, and trusts the CA in $HOLDFAST_CA if
+that is set. It reads one command per line from standard input, and reports
+each result as a line on standard output. NAME is the name of an owner. A
+command that waits must not delay the next command. By default, the TTL (exp)
+is 10 s, and the wait has no limit.
 
     NAME hold KEY [exp=MS] [wait=MS] [within=NAME] [mode=shared]
                     acquires a lock; reports NAME held, or an error code
@@ -31,6 +38,9 @@ line from standard input, and reports the results on standard output:
 A driver also reports NAME lost as soon as a hold is lost, which cancels a
 running job. The seat is the only row of the table `seat` in the SQLite
 database at $SEATS. Its column `who` is empty while the seat is free.
+
+A driver reports NAME unsupported for a command or an option that its library
+lacks. The scenario then fails, unless you pass --allow-unsupported.
 
 Three owner names are special:
 
@@ -91,21 +101,29 @@ The first line of a scenario may select a setup:
                     and without TLS, each time in a private network.
 """
 
+import argparse
 import json
 import os
 import shlex
+import shutil
 import sys
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+import network
+from result import Result
 
 HERE = Path(__file__).parent
 sys.path[:0] = [str(HERE.parent / "python")]
 
-import network  # noqa: E402
-from scenario import Scenario  # noqa: E402
-
 # Number of concurrent scenarios. They spend most of their time waiting.
 AT_ONCE = 4
+
+# The setups that run in a private network.
+PRIVATE = ("named",)
+
+Scenarios = dict[str, list[str]]  # the lines of each scenario, by name
 
 
 def scenarios():
@@ -126,44 +144,143 @@ def scenarios():
     return found
 
 
-def without_setup(found, setup):
+def setup_of(lines: list[str]) -> str:
+    return lines[0].split()[0]
+
+
+def without_setups(found: Scenarios, *setups: str) -> Scenarios:
     return {
         name: lines
         for name, lines in found.items()
-        if lines[0].split()[0] != setup
+        if setup_of(lines) not in setups
     }
 
 
-def main(command):
-    if command[0] == "--one":  # the runner calls itself in a private network
-        print(Scenario(*json.loads(command[1])).run() or "", end="")
+def select(found: Scenarios, only: list[str], skip: list[str]) -> Scenarios:
+    """Applies --only and --skip. Raises ValueError if a text matches no name,
+    so that a typing error cannot look like a successful run."""
+
+    def matching(texts: list[str]) -> set[str]:
+        names = set()
+        for text in texts:
+            matches = {name for name in found if text.lower() in name.lower()}
+            if not matches:
+                raise ValueError(f"no scenario's name contains {text!r}")
+            names |= matches
+        return names
+
+    wanted = (matching(only) if only else set(found)) - matching(skip)
+    return {name: lines for name, lines in found.items() if name in wanted}
+
+
+def new_parser() -> argparse.ArgumentParser:
+    summary, _, protocol = __doc__.partition("\n\n")
+    parser = argparse.ArgumentParser(
+        usage="%(prog)s [OPTION…] DRIVER [ARGUMENT…]",
+        description=summary,
+        epilog=protocol,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument(
+        "--list", action="store_true",
+        help="print the names of the scenarios instead of running them",
+    )
+    parser.add_argument(
+        "--only", action="append", default=[], metavar="TEXT",
+        help="run only the scenarios whose name contains TEXT; repeatable",
+    )
+    parser.add_argument(
+        "--skip", action="append", default=[], metavar="TEXT",
+        help="leave out the scenarios whose name contains TEXT; repeatable",
+    )
+    parser.add_argument(
+        "--allow-unsupported", action="store_true",
+        help="skip a scenario in which the driver reports `unsupported`",
+    )
+    parser.add_argument(
+        "--peer", type=shlex.split, metavar="COMMAND",
+        help="the driver of the owner `peer`; the default is DRIVER",
+    )
+    # The runner calls itself with this option in a private network.
+    parser.add_argument("--one", type=json.loads, help=argparse.SUPPRESS)
+    parser.add_argument(
+        "driver", nargs=argparse.REMAINDER, metavar="DRIVER",
+        help="the command that starts the driver",
+    )
+    return parser
+
+
+def load_runner() -> Callable[[list[str], list[str], list[str]], Result]:
+    """Returns a function that runs a scenario in this process, given the
+    driver, the peer and the lines. Call it from the main thread."""
+    # This import fails without $HOLDFAST_TEST_SERVER, which --help and --list
+    # do not need.
+    from scenario import Scenario
+
+    return lambda driver, peer, lines: Scenario(driver, peer, lines).run()
+
+
+def run_all(options: argparse.Namespace, found: Scenarios) -> bool:
+    """Runs the scenarios and prints their results. Returns whether at least
+    one has passed and none has failed."""
+    run_here = load_runner()
+
+    def run(lines: list[str]) -> Result:
+        arguments = options.driver, options.peer or options.driver, lines
+        if setup_of(lines) not in PRIVATE:
+            return run_here(*arguments)
+        again = [sys.executable, __file__, "--one", json.dumps(arguments)]
+        return Result(*json.loads(network.run(again)))
+
+    counts = {"ok": 0, "skip": 0, "FAIL": 0}
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        for name, result in zip(found, pool.map(run, found.values())):
+            if not result.failure:
+                verdict = "ok"
+            elif result.unsupported and options.allow_unsupported:
+                verdict = "skip"
+            else:
+                verdict = "FAIL"
+            counts[verdict] += 1
+            print(f"{verdict:4}", name, flush=True)
+            if result.failure:
+                print("     line", result.failure, flush=True)
+    print("{ok} passed, {skip} skipped, {FAIL} failed".format(**counts))
+    return counts["ok"] > 0 and counts["FAIL"] == 0
+
+
+def main() -> None:
+    parser = new_parser()
+    options = parser.parse_args()
+    if options.one:
+        print(json.dumps(load_runner()(*options.one)))
+        return
+    try:
+        found = select(scenarios(), options.only, options.skip)
+    except ValueError as error:
+        parser.error(str(error))
+    if options.list:
+        print(*found, sep="\n")
         return
 
-    peer = command
-    if command[0] == "--peer":
-        peer, command = shlex.split(command[1]), command[2:]
+    if not options.driver:
+        parser.error("the driver's command is missing")
+    for program, *_ in options.driver, options.peer or options.driver:
+        if not shutil.which(program):
+            parser.error(f"cannot run the driver {program!r}")
+    binary = shutil.which(os.environ.get("HOLDFAST_TEST_SERVER", ""))
+    if not binary:
+        parser.error("set HOLDFAST_TEST_SERVER to the path of holdfast")
+    # Each server runs in a directory of its own.
+    os.environ["HOLDFAST_TEST_SERVER"] = os.path.abspath(binary)
 
-    def run(lines):
-        if lines[0].startswith("named "):
-            scenario = json.dumps([command, peer, lines])
-            return network.run([sys.executable, __file__, "--one", scenario])
-        return Scenario(command, peer, lines).run()
-
-    found = scenarios()
     if not network.is_available() and not os.environ.get("HOLDFAST_TEST_ALL"):
         print("scenarios with host names are skipped: they need namespaces")
-        found = without_setup(found, "named")
-    if command[-1] == "http":
-        found = without_setup(found, "balanced")
-    failed = 0
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        for name, why in zip(found, pool.map(run, found.values())):
-            print("FAIL" if why else "ok  ", name, flush=True)
-            if why:
-                failed += 1
-                print("     line", why, flush=True)
-    sys.exit(1 if failed else 0)
+        found = without_setups(found, *PRIVATE)
+    if options.driver[-1] == "http":
+        found = without_setups(found, "balanced")
+    sys.exit(0 if run_all(options, found) else 1)
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    main()

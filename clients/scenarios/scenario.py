@@ -11,12 +11,14 @@ import sqlite3
 import ssl
 import subprocess
 import time
+from collections.abc import Callable
 from http.client import HTTPConnection
 
 import network
 from balancer import Balancer
 from holdfast_lock import Client
 from owners import TIMEOUT, Command, Driver
+from result import Result
 from tests.harness import BINARY, Proxy, Server, eventually
 
 # The commands that are forwarded to a driver.
@@ -128,14 +130,17 @@ class Scenario:
         self.locks = Client(url, tls=context)
         return {**env, "HOLDFAST_SERVER": url}
 
-    def run(self):
+    def run(self) -> Result:
         try:
             for number, line in enumerate(self.lines, 1):
                 try:
                     self.step(*line.split())
+                    self.check_support()
                 except Exception as error:
                     reason = error if str(error) else type(error).__name__
-                    return f"{number}: {line}: {reason}"
+                    failure = f"{number}: {line}: {reason}"
+                    return Result(failure, self.is_unsupported())
+            return Result()
         finally:
             for process in [self.driver, *self.others.values()]:
                 process.end()
@@ -143,6 +148,24 @@ class Scenario:
                 connection.close()
             self.proxy.close()
             self.server.remove()
+
+    def is_unsupported(self) -> bool:
+        processes = [self.driver, *self.others.values()]
+        return any(process.unsupported for process in processes)
+
+    def check_support(self) -> None:
+        if self.is_unsupported():
+            raise AssertionError("the driver has reported `unsupported`")
+
+    def wait_until(self, condition: Callable[[], bool]) -> None:
+        """Waits for a condition, but not for the effect of a command that the
+        driver does not support."""
+
+        def holds() -> bool:
+            self.check_support()
+            return condition()
+
+        eventually(holds, TIMEOUT)
 
     def step(self, subject, verb="", *arguments):
         if subject in SETUPS:
@@ -183,20 +206,20 @@ class Scenario:
             before, last[0] = last[0], left()
             return last[0] > before
 
-        eventually(grew, TIMEOUT)
+        self.wait_until(grew)
 
     def do_waiters(self, key, count):
         def reached():
             return len(self.locks.get(key).waiters) == int(count)
 
-        eventually(reached, TIMEOUT)
+        self.wait_until(reached)
 
     def do_free(self, key):
         def empty():
             state = self.locks.get(key)
             return not state.holders and not state.waiters
 
-        eventually(empty, TIMEOUT)
+        self.wait_until(empty)
 
     def do_force(self, key):
         self.locks.force(key)
@@ -205,7 +228,7 @@ class Scenario:
         if verb == "hold":
             self.locks.lock(key, exp=600)
         else:
-            eventually(lambda: self.enqueue(key), TIMEOUT)
+            self.wait_until(lambda: self.enqueue(key))
 
     def enqueue(self, key):
         """Sends a lock request that waits, and returns whether it was queued.
@@ -251,10 +274,10 @@ class Scenario:
             return any(seconds <= since_cut + 0.5 for seconds in waited())
 
         # Clients assume a proxy timeout only after a wait of at least 1 s.
-        eventually(lambda: any(seconds > 1.2 for seconds in waited()), TIMEOUT)
+        self.wait_until(lambda: any(seconds > 1.2 for seconds in waited()))
         cut = time.monotonic()
         self.proxy.cut()
-        eventually(sent_again, TIMEOUT)
+        self.wait_until(sent_again)
 
     def detour(self):
         paths = []
@@ -280,7 +303,7 @@ class Scenario:
             self.secure()
         elif verb == "rejected":
             goal = self.rejections() + int(count)
-            eventually(lambda: self.rejections() >= goal, TIMEOUT)
+            self.wait_until(lambda: self.rejections() >= goal)
         else:
             getattr(self.server, verb)()
 
