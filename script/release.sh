@@ -20,10 +20,12 @@ go build -o "$archive" ./script/archive
 files() {
 	cp -R LICENSE .env.example SECURITY.md docs deploy/release/README.md internal/http/api/openapi.yaml "$1"
 	rm "$1"/docs/*.go
-	for page in "$1"/docs/*.md; do
+	mkdir "$1/clients"
+	cp clients/FAILOVER.md "$1/clients"
+	for page in "$1"/docs/*.md "$1"/clients/*.md; do
 		# The archive contains no source code, so links to the source become plain text.
 		sed -E -e 's|\(\.\./internal/http/api/openapi\.yaml\)|(../openapi.yaml)|g' \
-			-e 's#\[([^][]+)\]\(\.\./(CONTRIBUTING\.md|clients?|cmd|fence|holdfasttest|internal|script)[^)]*\)#\1#g' "$page" >"$1/page"
+			-e 's%\[([^][]+)\]\(\.\./(CONTRIBUTING\.md|client|clients/(python|scenarios|typescript)|cmd|fence|holdfasttest|internal|script)([/#][^)]*)?\)%\1%g' "$page" >"$1/page"
 		mv "$1/page" "$page"
 	done
 	mkdir "$1/deploy"
