@@ -202,6 +202,12 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
             with self.assertRaises(Unavailable):
                 await self.call(locks.lock, self.key)
             await eventually_async(lambda: was_reset(only))
+            # The keeper would keep trying this port, which a later test's
+            # proxy may get.
+            service = service_of(locks._settings)
+            await eventually_async(lambda: not service.leases)
+            service.keeper._sweeps.clear()
+            service.keeper._withdrawn.clear()
 
     async def test_watcher_moves_only_when_its_server_is_dead(self):
         first = self.proxy()
