@@ -96,13 +96,9 @@ def _establish(
 ) -> Steps[socket.socket]:
     """Makes the TCP and TLS handshakes. It closes `sock` if they fail."""
     try:
-        sock.setblocking(False)
-        with contextlib.suppress(BlockingIOError):
-            sock.connect(address)
-        while not _is_writable(sock):
+        start_connecting(sock, address)
+        while not is_connected(sock):
             yield
-        if code := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
-            raise OSError(code, os.strerror(code))
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if server.tls:
             sock = secure = server.tls.wrap_socket(
@@ -117,10 +113,23 @@ def _establish(
         raise
 
 
-def _is_writable(sock: socket.socket) -> bool:
+def start_connecting(sock: socket.socket, address: Any) -> None:
+    """Makes `sock` non-blocking, and starts the TCP handshake."""
+    sock.setblocking(False)
+    with contextlib.suppress(BlockingIOError):
+        sock.connect(address)
+
+
+def is_connected(sock: socket.socket, timeout: float = 0) -> bool:
+    """Returns whether the TCP handshake succeeds within `timeout` seconds.
+    Raises OSError if it has failed."""
     with new_selector() as selector:
         selector.register(sock, selectors.EVENT_WRITE)
-        return bool(selector.select(0))
+        if not selector.select(timeout):
+            return False
+    if code := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+        raise OSError(code, os.strerror(code))
+    return True
 
 
 def _when_ready(operation: Callable[..., T], *arguments: Any) -> Steps[T]:

@@ -8,6 +8,7 @@ addresses if the new ones are late.
 import codecs
 import copy
 import encodings.idna  # noqa: F401, since a signal may interrupt its import
+import math
 import socket
 import sys
 from collections.abc import Callable
@@ -22,6 +23,9 @@ _REFRESH_WAIT = 0.1
 
 # How long to wait for a name's first lookup if another server has an address.
 _FIRST_WAIT = 2.0
+
+# The minimum interval between lookups that nobody waits for.
+_BACKGROUND_INTERVAL = 0.5
 
 # A lookup that takes longer than this counts as failed.
 _LOOKUP_TIMEOUT = 30.0
@@ -70,16 +74,28 @@ class Name:
         self._server = server
         self._error: Exception | None = None  # from the last failed lookup
         self._began = 0.0  # when the lookup in flight started; 0 if none
+        self._next_background = -math.inf  # see `refresh_in_background`
 
-    def refresh(self) -> None:
-        """Starts a lookup, unless one is in flight."""
+    def refresh_in_background(self) -> None:
+        """Like `refresh`, but never blocks, and may be called often."""
+        now = _clock.now()
+        if now >= self._next_background:
+            self._next_background = now + _BACKGROUND_INTERVAL
+            self.refresh(may_block=False)
+
+    def refresh(self, may_block: bool = True) -> None:
+        """Starts a lookup, unless one is in flight. If no thread can be
+        started and `may_block` is true, the caller makes the lookup itself."""
         if self._poll_until(_LOOKUP_TIMEOUT):
             return
         try:
             self._began = _clock.now()
             start_thread(self._look_up)
         except RuntimeError:  # the process cannot start a thread
-            self._look_up()
+            if may_block:
+                self._look_up()
+            else:
+                self._began = 0.0
         except BaseException:
             self._began = 0.0
             raise
