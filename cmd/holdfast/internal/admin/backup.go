@@ -89,7 +89,11 @@ as after a restart. Changes made after the backup are lost. New fencing tokens a
 than those of the original service, so protected resources still reject stale owners.
 
 Before you start the restored server, leave the original service stopped for the longest
-TTL that your programs use, so that locks granted after the backup have expired.
+TTL that your programs use, so that locks granted after the backup have expired. For a
+job, that TTL is --exp, not --done.
+
+A job that succeeded after the backup is no longer marked as done, so it can run again.
+Check which jobs are affected before you resume their schedulers.
 
 Take a new backup immediately after the restore. If you later restore a backup from
 before this restore, the server can issue the same fencing tokens again.
@@ -121,6 +125,8 @@ func (c *Restore) Run() error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(os.Stderr, "holdfast: before you start the restored server, leave the original service stopped for the longest TTL that your programs use")
+	fmt.Fprintln(os.Stderr, "holdfast: before you start the restored server, leave the original service stopped for the longest TTL "+
+		"that your programs use (for a job, that is --exp, not --done)")
+	fmt.Fprintln(os.Stderr, "holdfast: jobs that succeeded after the backup can run again; check them before you resume their schedulers")
 	return nil
 }
