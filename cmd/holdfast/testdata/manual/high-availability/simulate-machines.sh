@@ -8,4 +8,8 @@ here() {
 		s|n1.locks.internal:3000|127.0.0.1:3000|; s|n2.locks.internal:3000|127.0.0.2:3000|; s|n3.locks.internal:3000|127.0.0.3:3000|
 		s|hf_…|$(cat node.token)|"
 }
-scp() { to=${3#root@}; mkdir -p "${to%%.*}/etc" && cp -r "$2" "${to%%.*}/etc"; }
+scp() {
+	local target=${!#}
+	local node=${target#root@}
+	mkdir -p "${node%%.*}/etc" && cp "${@:1:$#-1}" "${node%%.*}${target#*:}"
+}
