@@ -29,7 +29,6 @@ ssh() {
 	*) sh -c "${*//\/etc/$PWD/$node/etc}" ;;
 	esac
 }
-await_followers() { until holdfast cluster 2>&1 | grep -c follower | grep 2; do sleep 0.1; done; }
 
 for node in n1 n3 n2; do
 	mkdir -p $node/etc/holdfast
@@ -39,7 +38,7 @@ for node in n1 n3 n2; do
 		sed "1,2s/n1/$node/; s/hf_…/$(cat node.token)/" >$node/etc/holdfast.env
 	start_service $node
 done
-await_followers
+until holdfast cluster 2>&1 | grep -c follower | grep 2; do sleep 0.1; done
 kill -9 $!
 wait $! 2>&1
 servers=${servers% *}
