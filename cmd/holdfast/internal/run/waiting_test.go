@@ -10,11 +10,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/internal/test/bubble"
 )
 
@@ -63,5 +65,69 @@ func TestShortWaitForAFreeKeyIsNotReportedWithoutListPermission(t *testing.T) {
 		if _, text := w.findBlocker(t.Context()); strings.HasPrefix(text, "waiting for the lock") != want {
 			t.Errorf("after %v: got the message %q; want a message: %v", waited, text, want)
 		}
+	}
+}
+
+func TestWaitMessageCountsPermitsOnlyWithWeights(t *testing.T) {
+	shared := func(weights ...int32) (holders []holdfast.Holder) {
+		for _, weight := range weights {
+			holders = append(holders, holdfast.Holder{Mode: holdfast.Shared, Weight: weight})
+		}
+		return holders
+	}
+	for _, test := range []struct {
+		weight  int32
+		holders []holdfast.Holder
+		fits    bool
+		want    string
+	}{
+		{0, shared(0, 0), true, ""},
+		{6, shared(0, 0), true, "; permits in use: 2 of 8, and this request needs 6"},
+		{7, shared(0, 0), false, "; permits in use: 2 of 8, and this request needs 7"},
+		{0, shared(7, 0), false, "; permits in use: 8 of 8, and this request needs 1"},
+		{2, []holdfast.Holder{{Mode: holdfast.Exclusive}}, false, ""},
+	} {
+		ask := holdfast.Ask{Key: "ram", Mode: holdfast.Shared, Limit: 8, Weight: test.weight}
+		if got, fits := describePermits(ask, test.holders), canShare(ask, test.holders); got != test.want || fits != test.fits {
+			t.Errorf("weight %d beside %+v: got %q and fits=%v, want %q and fits=%v", test.weight, test.holders, got, fits, test.want, test.fits)
+		}
+	}
+}
+
+func TestWaitForANodeThatLacksWeightsIsReported(t *testing.T) {
+	const reason = "the first weighted lock needs every node, but node n3 is unreachable"
+	var upgraded atomic.Bool
+	var probes atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		switch {
+		case r.URL.Path != "/lock":
+			io.WriteString(w, `{"key":"ram","holders":[],"waiters":[]}`)
+		case upgraded.Load():
+			probes.Add(1)
+			w.WriteHeader(http.StatusConflict)
+			io.WriteString(w, `{"error":"locked","message":"locked"}`)
+		default:
+			w.WriteHeader(http.StatusServiceUnavailable)
+			io.WriteString(w, `{"error":"unavailable","message":"weight: `+reason+`"}`)
+		}
+	}))
+	defer server.Close()
+	asks := []holdfast.Ask{{Key: "ram", Mode: holdfast.Shared, Limit: 64, Weight: 40}}
+	w := waitReporter{
+		client: func() (*client.Client, error) { return client.Options{Plain: true, Patience: -1}.New(server.URL) },
+		asks:   asks, uid: "run", began: time.Now(), queues: true, weights: connect.WeightProbe{UID: "probe", Asks: asks},
+	}
+	if _, text := w.findBlocker(t.Context()); !strings.HasPrefix(text, "waiting: "+reason) {
+		t.Errorf("got the message %q, want one with %q", text, reason)
+	}
+	upgraded.Store(true)
+	for range 3 {
+		if _, text := w.findBlocker(t.Context()); text != "" {
+			t.Errorf("after the upgrade: got the message %q, want none", text)
+		}
+	}
+	if got := probes.Load(); got != 1 {
+		t.Errorf("got %d probes after the upgrade, want 1", got)
 	}
 }
