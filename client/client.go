@@ -23,8 +23,9 @@ const DefaultServer = "http://localhost:3000"
 // Options configures a client. The zero value gives the defaults that [New] uses.
 type Options struct {
 	// Patience is how long a call is retried while the servers are unavailable or overloaded. Zero
-	// means 15 s. If it is negative, each server is tried once. Unlike a context deadline, it is
-	// not a hard limit: an unresponsive server can add 5 s to each attempt.
+	// means 15 s. If it is negative, each server is tried once, but a call is still resent once if
+	// the client replaces its silent connection. Unlike a context deadline, Patience is not a hard
+	// limit: an unresponsive server can add 5 s to each attempt.
 	Patience time.Duration
 
 	// Plain makes each call a separate HTTP request. By default, most calls share one WebSocket per

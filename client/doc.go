@@ -119,5 +119,11 @@ When the retries are exhausted, the error has CodeUnavailable, or CodeLimit if t
 busy. Its OutcomeUnknown field reports whether an attempt may have succeeded anyway. An error that
 retrying cannot fix, such as an untrusted certificate, is returned as soon as every server has been
 tried once, unless a server has already served this client.
+
+# Logging
+
+The client logs to [log/slog.Default]. At debug level, it reports how it replaces a failed
+connection, which helps to explain a lost lock. These records are written in the background, so a
+slow handler delays no renewal. Records are dropped if the handler falls far behind.
 */
 package client

@@ -31,11 +31,12 @@ var Group = kong.Group{Key: "connection", Title: "Connection flags:"}
 // do not read .env, because they often run in the directory of another application.
 type Flags struct {
 	Server     serverList    `group:"connection" placeholder:"URL" help:"Server URL. For failover, give a comma-separated list of servers that belong to one cluster or share one Redis backend. (default http://localhost:3000) [HOLDFAST_SERVER]"`
-	Patience   time.Duration `group:"connection" default:"5s" placeholder:"DURATION" help:"How long to keep retrying while no server is available. With 0s, each server is tried once. (default ${default})"`
+	Patience   time.Duration `group:"connection" default:"5s" placeholder:"DURATION" help:"How long to keep retrying while no server is available. With 0s, each server is tried once, but a request is still resent if the client replaces a silent connection. (default ${default})"`
 	Token      string        `group:"connection" placeholder:"TOKEN" help:"Access token. Prefer the environment variable, because other users of this machine can see command-line flags. [HOLDFAST_TOKEN]"`
 	CA         string        `group:"connection" name:"ca" placeholder:"FILE" help:"CA certificates (PEM) for verifying the server. (default: the system's trusted CAs) [HOLDFAST_CA]"`
 	ClientCert string        `group:"connection" placeholder:"FILE" help:"Client certificate (PEM), for servers that require one. [HOLDFAST_CLIENT_CERT]"`
 	ClientKey  string        `group:"connection" placeholder:"FILE" help:"Private key (PEM) for --client-cert. [HOLDFAST_CLIENT_KEY]"`
+	Debug      bool          `group:"connection" help:"Log to stderr how the client replaces a failed connection. Use it to find out why a lock was lost."`
 }
 
 // Servers returns the server URLs from --server, from HOLDFAST_SERVER, or the default, in that
@@ -77,6 +78,7 @@ func (a *Flags) ClientWith(options client.Options) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	configureLog(a.Debug)
 	options.Token, options.TLS = a.token(), secure
 	// --patience 0 means "try each server once", which Options.Patience expresses as a negative
 	// value.
