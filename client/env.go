@@ -16,7 +16,9 @@ import (
 //	HOLDFAST_CLIENT_CERT  PEM file with the client certificate
 //	HOLDFAST_CLIENT_KEY   PEM file with the certificate's private key
 //
-// An empty variable is treated as unset.
+// An empty variable is treated as unset. The client certificate and its key are read again for each
+// new connection, so they can be renewed while the program runs. While those files are invalid, the
+// client uses the last valid pair.
 func FromEnv() (*Client, error) { return Options{}.FromEnv() }
 
 // FromEnv is like the package-level [FromEnv] but uses the options o. Token and TLS, if set, take

@@ -56,15 +56,6 @@ func (f Files) load() (*tls.Config, error) {
 	return config, nil
 }
 
-// Client returns the TLS configuration for a client, or nil if f is empty. Without a CA file, the
-// client trusts the system roots.
-func Client(f Files) (*tls.Config, error) {
-	if f == (Files{}) {
-		return nil, nil
-	}
-	return f.load()
-}
-
 // Source provides a TLS configuration whose files can be reloaded. It is safe for concurrent use.
 type Source struct {
 	files  Files
