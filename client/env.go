@@ -12,6 +12,7 @@ import (
 //
 //	HOLDFAST_SERVER       comma-separated server URLs; the default is [DefaultServer]
 //	HOLDFAST_TOKEN        the access token; see [Options.Token]
+//	HOLDFAST_UID_PREFIX   the prefix of generated uids, at most 80 bytes; see [Options.UIDPrefix]
 //	HOLDFAST_CA           PEM file with the CAs to trust; the default is the system's CAs
 //	HOLDFAST_CLIENT_CERT  PEM file with the client certificate
 //	HOLDFAST_CLIENT_KEY   PEM file with the certificate's private key
@@ -21,11 +22,17 @@ import (
 // client uses the last valid pair.
 func FromEnv() (*Client, error) { return Options{}.FromEnv() }
 
-// FromEnv is like the package-level [FromEnv] but uses the options o. Token and TLS, if set, take
-// precedence over the environment.
+// FromEnv is like the package-level [FromEnv] but uses the options o. Token, UIDPrefix and TLS, if
+// set, take precedence over the environment.
 func (o Options) FromEnv() (*Client, error) {
 	settings := clientenv.Read()
 	o.Token = cmp.Or(o.Token, settings.Token)
+	if o.UIDPrefix == "" {
+		if err := clientenv.CheckUIDPrefix(settings.UIDPrefix); err != nil {
+			return nil, fmt.Errorf("%s: %w", clientenv.UIDPrefix, err)
+		}
+		o.UIDPrefix = settings.UIDPrefix
+	}
 	if o.TLS == nil && o.Transport == nil {
 		config, err := certs.Client(settings.Files)
 		if err != nil {

@@ -3,7 +3,9 @@ package client_test
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"holdfast"
 	"holdfast/client"
 	"holdfast/internal/access/auth"
 	"holdfast/internal/test/secrettest"
@@ -23,7 +25,9 @@ func TestFromEnv(t *testing.T) {
 	defer c.Close()
 	useAll(t, c)
 
-	for name, value := range map[string]string{"HOLDFAST_SERVER": "ftp://a", "HOLDFAST_CA": t.TempDir() + "/missing.pem"} {
+	for name, value := range map[string]string{
+		"HOLDFAST_SERVER": "ftp://a", "HOLDFAST_CA": t.TempDir() + "/missing.pem", "HOLDFAST_UID_PREFIX": strings.Repeat("x", 81),
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(name, value)
 			if _, err := client.FromEnv(); err == nil || !strings.Contains(err.Error(), name) {
@@ -31,6 +35,38 @@ func TestFromEnv(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUIDPrefixFromEnv(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		t.Setenv("HOLDFAST_SERVER", "one")
+		t.Setenv("HOLDFAST_UID_PREFIX", "billing-")
+		t.Setenv("HOLDFAST_UID", "outer") // as set by holdfast run
+		for name, test := range map[string]struct{ option, uid, want string }{
+			"generated uid":     {want: "billing-"},
+			"explicit prefix":   {option: "report-", want: "report-"},
+			"the program's uid": {uid: "mine", want: "mine"},
+		} {
+			c, err := client.Options{Transport: w.network.transport(t), UIDPrefix: test.option}.FromEnv()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			if _, err := c.Once(t.Context(), name, time.Hour, nothing, client.UID(test.uid)); err != nil {
+				t.Fatal(err)
+			}
+			held, err := c.Hold(t.Context(), holdfast.Keys(name), client.UID(test.uid))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer held.Unlock(t.Context())
+			for _, key := range []string{name, name + "/done"} {
+				if got := w.holderOf(key); !strings.HasPrefix(got, test.want) {
+					t.Errorf("%s: got the owner %q, want the prefix %q", key, got, test.want)
+				}
+			}
+		}
+	})
 }
 
 func TestFromEnvDoesNotLeakSecrets(t *testing.T) {

@@ -3,9 +3,11 @@
 package clientenv
 
 import (
+	"fmt"
 	"os"
 	"strings"
 
+	"holdfast"
 	"holdfast/internal/access/certs"
 	"holdfast/internal/platform/lists"
 )
@@ -14,6 +16,7 @@ import (
 const (
 	Server     = "HOLDFAST_SERVER" // comma-separated URLs
 	Token      = "HOLDFAST_TOKEN"
+	UIDPrefix  = "HOLDFAST_UID_PREFIX"
 	CA         = "HOLDFAST_CA" // CA, ClientCert and ClientKey each name a PEM file
 	ClientCert = "HOLDFAST_CLIENT_CERT"
 	ClientKey  = "HOLDFAST_CLIENT_KEY"
@@ -21,18 +24,34 @@ const (
 
 // Settings holds the values of the variables.
 type Settings struct {
-	Servers []string // nil if the variable is unset
-	Token   string
-	Files   certs.Files
+	Servers   []string // nil if the variable is unset
+	Token     string
+	UIDPrefix string // not validated; see [CheckUIDPrefix]
+	Files     certs.Files
 }
 
 // Read returns the settings from the environment.
 func Read() Settings {
-	s := Settings{Token: Get(Token), Files: certs.Files{CA: Get(CA), Cert: Get(ClientCert), Key: Get(ClientKey)}}
+	s := Settings{
+		Token: Get(Token), UIDPrefix: Get(UIDPrefix),
+		Files: certs.Files{CA: Get(CA), Cert: Get(ClientCert), Key: Get(ClientKey)},
+	}
 	if servers := Get(Server); servers != "" {
 		s.Servers = Split(servers)
 	}
 	return s
+}
+
+// maxUIDPrefix is the maximum length of a uid prefix in bytes. It leaves room for the longest
+// generated uid, including the marker without which a server does not recognize a job's run.
+const maxUIDPrefix = 80
+
+// CheckUIDPrefix returns an error if prefix cannot start a generated uid. An empty prefix is valid.
+func CheckUIDPrefix(prefix string) error {
+	if prefix != "" && (len(prefix) > maxUIDPrefix || holdfast.ValidUID(prefix) != nil) {
+		return fmt.Errorf("must be at most %d bytes of UTF-8, without control characters", maxUIDPrefix)
+	}
+	return nil
 }
 
 // Get returns the value of the named environment variable, cleaned with [Unquote].

@@ -34,11 +34,7 @@ func OuterOwners() (owners []string) {
 }
 
 // EnvUIDPrefix is the environment variable that supplies the default of --uid-prefix.
-const EnvUIDPrefix = "HOLDFAST_UID_PREFIX"
-
-// maxUIDPrefix is the maximum length of a uid prefix in bytes. It leaves room for the longest
-// generated uid, including the marker without which a server does not recognize a job's run.
-const maxUIDPrefix = 80
+const EnvUIDPrefix = clientenv.UIDPrefix
 
 // OwnerFlags holds the flags of every command that generates uids.
 type OwnerFlags struct {
@@ -49,8 +45,8 @@ type OwnerFlags struct {
 // it. It must be called before a uid is generated.
 func (o *OwnerFlags) ResolveUIDPrefix() error {
 	prefix := cmp.Or(string(o.UIDPrefix), clientenv.Get(EnvUIDPrefix))
-	if prefix != "" && (len(prefix) > maxUIDPrefix || holdfast.ValidUID(prefix) != nil) {
-		return exit.UsageError(fmt.Sprintf("--uid-prefix, %s: must be at most %d bytes of UTF-8, without control characters", EnvUIDPrefix, maxUIDPrefix))
+	if err := clientenv.CheckUIDPrefix(prefix); err != nil {
+		return exit.UsageError(fmt.Sprintf("--uid-prefix, %s: %v", EnvUIDPrefix, err))
 	}
 	o.UIDPrefix = settings.NonEmpty(prefix)
 	return nil
