@@ -13,6 +13,7 @@ import (
 	"holdfast/client"
 	"holdfast/internal/http/api"
 	"holdfast/internal/http/httpserver"
+	"holdfast/internal/locks/donemark"
 	"holdfast/internal/stores/memory"
 	"holdfast/internal/test/memnet"
 )
@@ -47,7 +48,7 @@ func Start(t testing.TB) *Server {
 	}
 	s.onSocket = sync.OnceValue(s.listen)
 	t.Cleanup(func() {
-		s.logHolders()
+		s.logHolders(store)
 		ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 		defer cancel()
 		if err := s.http.Shutdown(ctx); err != nil {
@@ -62,11 +63,18 @@ func Start(t testing.TB) *Server {
 
 // logHolders logs the keys that are still locked at the end of the test, to help find a missing
 // Unlock. In a synctest bubble, that mistake causes a panic, but the panic's message does not name
-// the key.
-func (s *Server) logHolders() {
-	page, _ := s.List(context.Background(), holdfast.ListRequest{})
+// the key. The done markers of jobs are meant to stay, so they are not logged.
+func (s *Server) logHolders(store *memory.Store) {
+	ctx := context.Background()
+	history := func(ctx context.Context, req holdfast.HistoryRequest) (holdfast.History, error) {
+		return store.History(ctx, req, nil)
+	}
+	page, _ := s.List(ctx, holdfast.ListRequest{})
 	for _, lock := range page.Locks {
 		for _, holder := range lock.Holders {
+			if donemark.Is(ctx, history, lock.Key, holder) {
+				continue
+			}
 			s.t.Logf("holdfasttest: at the end of the test, key %q is still held by %q", lock.Key, holder.UID)
 		}
 	}

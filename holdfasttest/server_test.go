@@ -73,6 +73,39 @@ func TestLogNamesKeysWithoutAnUnlock(t *testing.T) {
 	}
 }
 
+func TestLogOmitsDoneMarkersButNotOtherKeysThatEndInDone(t *testing.T) {
+	for name, run := range map[string]func(*testing.T, func(*testing.T)){
+		"virtual time": bubble.Test,
+		"real time":    func(t *testing.T, test func(*testing.T)) { t.Run("server", test) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			var log logs
+			run(t, func(t *testing.T) {
+				log.TB = t
+				server := holdfasttest.Start(&log)
+				locks := server.Client()
+				leak := func(key string) {
+					req := holdfast.LockRequest{UID: "host/42/ABCDEFGHIJKLMNOP", Keys: holdfast.Keys(key), Exp: time.Hour}
+					if _, err := locks.Lock(t.Context(), req); err != nil {
+						t.Fatal(err)
+					}
+				}
+				leak("first/done")
+				job := func(context.Context, []holdfast.Token) error { return nil }
+				for key, uid := range map[string]string{"report/1": "", "report/2": "mine"} {
+					if _, err := locks.Once(t.Context(), key, time.Hour, job, client.UID(uid)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				leak("last/done")
+			})
+			if strings.Contains(log.text, "report/") || !strings.Contains(log.text, `"first/done"`) || !strings.Contains(log.text, `"last/done"`) {
+				t.Errorf("got the log %q, want only first/done and last/done", log.text)
+			}
+		})
+	}
+}
+
 // The context of a disconnected client ends before its hold does.
 func TestGoAway(t *testing.T) {
 	for name, connect := range map[string]func(*holdfasttest.Server) *client.Client{
