@@ -42,8 +42,8 @@ Several owners can hold a key in shared mode. With a limit, the key acts as a se
 
 	three := []holdfast.Ask{{Key: "gpu", Mode: holdfast.Shared, Limit: 3}}
 
-[Client.Slot] also tells each owner which of the three slots it has. [Path] locks files and
-directories.
+[Client.Slot] also tells each owner which of the three slots it has. With a Weight, one owner takes
+several of a semaphore's permits. [Path] locks files and directories.
 
 # Locking without a callback
 

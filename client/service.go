@@ -69,6 +69,9 @@ func (c *Client) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.G
 // lockNested is like lock, but includes the holds that enclose ctx in deadlock detection.
 func (c *Client) lockNested(ctx context.Context, req holdRequest) (holdfast.Grant, rpc.Outcome, error) {
 	if req.Wait > 0 && outerHold(ctx) != nil {
+		if _, err := req.Normal(); err != nil { // an impossible weight is no deadlock
+			return holdfast.Grant{}, rpc.Outcome{}, err
+		}
 		if err := c.checkNested(ctx, &req.LockRequest); err != nil {
 			return holdfast.Grant{}, rpc.Outcome{}, err
 		}

@@ -50,6 +50,12 @@ func failureFromResponse(server *url.URL, call *Call, response *http.Response, b
 	return failureFromStatus(server, response.StatusCode, seconds, body)
 }
 
+// awaitsWeights reports whether the service cannot grant its first weighted lock yet, because a node
+// is down or runs an earlier version.
+func (f *failure) awaitsWeights() bool {
+	return f.Code == holdfast.CodeUnavailable && strings.HasPrefix(f.Message, "weight: ")
+}
+
 // failureFromStatus decodes an error response. A body that is not a lock server's error yields an
 // unexpectedResponse failure.
 func failureFromStatus(server *url.URL, status int, retryAfter int64, body []byte) *failure {
@@ -64,5 +70,9 @@ func failureFromStatus(server *url.URL, status int, retryAfter int64, body []byt
 	// client.
 	denied := status == http.StatusUnauthorized || status == http.StatusBadRequest && strings.Contains(e.Message, "this port speaks TLS")
 	failed := &failure{Error: e, retry: e.Busy || status >= http.StatusInternalServerError || denied, accessDenied: denied}
+	if failed.awaitsWeights() {
+		// The server is healthy, and the others would respond in the same way or not know weights.
+		failed.allServers, failed.excused = true, true
+	}
 	return failed.withRetryAfter(retryAfter)
 }
