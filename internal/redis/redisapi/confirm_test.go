@@ -50,6 +50,7 @@ func TestLockThatAReplyHasShownIsNotRevoked(t *testing.T) {
 				{lockBoth, "MULTI; GET a; EXEC", "2"},
 				{lockBoth, compare + "MINE", "2"},
 				{lockBoth, "EVAL return{err=redis.call('get','a')} 0", "2"},
+				{lockBoth, "EVAL error(redis.call('get','a')) 0", "2"},
 				{lockBoth, "EVAL return(redis.call('get','a')=='MINE')and(redis.call('del','a'))and(error('mine')) 0", "2"},
 				{lockBoth, "EVAL assert((redis.call('get','a')=='MINE')or(redis.call('set','c',1))) 0", "2"},
 				{lockBoth, "EVAL redis.call('set','c',redis.call('get','a')) 0", "2"},
