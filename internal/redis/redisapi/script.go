@@ -67,7 +67,7 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 			return step{}, errNoScript
 		}
 	}
-	one := step{keys: s.names(keys), effect: changes, values: rest}
+	one := step{keys: s.names(keys), effect: changes, kind: usesLock, values: rest}
 	switch {
 	// The script is not cached yet. Look it up again when the step runs, because an earlier command
 	// in the same MULTI may load it.
@@ -83,6 +83,9 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 		one.run = func(tx *txn) (reply, error) { return release(tx, keys[:1], rest[0]) }
 	default:
 		one.anyKey = len(keys) == 0 || read.Selects
+		if readOnly || onlyReads(read) {
+			one.kind = readsOnly
+		}
 		one.run = func(tx *txn) (reply, error) {
 			defer func(database int) { tx.database, tx.readOnly = database, false }(tx.database)
 			tx.readOnly = readOnly
@@ -90,6 +93,12 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 		}
 	}
 	return one, nil
+}
+
+// onlyReads reports whether the source of script shows that it changes no key.
+func onlyReads(script *redislua.Script) bool {
+	writes := func(name string) bool { return commands[name].effect != reads }
+	return script.Commands != nil && !slices.ContainsFunc(script.Commands, writes)
 }
 
 func manageScripts(s *session, _ *job, args []string) reply {

@@ -35,6 +35,10 @@ type Script struct {
 	Releases bool // the script is the standard compare-and-delete that releases a lock
 	Selects  bool // it may call SELECT to change the database
 
+	// Commands lists the commands that the script calls, in upper case. It is nil if the source does
+	// not show all of them.
+	Commands []string
+
 	size int
 	body []ast.Stmt
 }
@@ -103,6 +107,7 @@ func (c *Cache) Load(text string) (*Script, error) {
 		SHA:      sha,
 		Releases: releaseScript.MatchString(text),
 		Selects:  strings.Contains(strings.ToLower(text), "select"),
+		Commands: commandsIn(text),
 		size:     len(text) + scriptCost,
 		body:     body,
 	}
@@ -129,10 +134,7 @@ func parseScript(text string) ([]ast.Stmt, error) {
 	if len(text) > maxScript {
 		return nil, Unsupportedf("a script of %d bytes; at most %d are allowed. "+OtherData, len(text), maxScript)
 	}
-	if strings.HasPrefix(text, "#!") { // skip the shebang line, which names the engine
-		_, text, _ = strings.Cut(text, "\n")
-	}
-	body, err := parse.Parse(strings.NewReader(text), "script")
+	body, err := parse.Parse(strings.NewReader(withoutShebang(text)), "script")
 	if err == nil {
 		return body, nil
 	}
@@ -140,6 +142,14 @@ func parseScript(text string) ([]ast.Stmt, error) {
 		return nil, Errorf("Error compiling script: line %d: %s near '%s'", wrong.Pos.Line, excerpt(wrong.Message), excerpt(wrong.Token))
 	}
 	return nil, Errorf("Error compiling script: %s", excerpt(err.Error()))
+}
+
+// withoutShebang removes the optional first line of a script, which names the engine.
+func withoutShebang(text string) string {
+	if strings.HasPrefix(text, "#!") {
+		_, text, _ = strings.Cut(text, "\n")
+	}
+	return text
 }
 
 // excerpt shortens a fragment of a script for an error message.
