@@ -11,7 +11,16 @@ type Instant struct {
 }
 
 // SinceBoot reads the clock that keeps running during a suspend. Tests replace it.
-var SinceBoot = sinceBoot
+var SinceBoot = sinceBootInRealTime
+
+// sinceBootInRealTime is like sinceBoot, but returns zero in the virtual time of package
+// testing/synctest. A real pause of the process would otherwise advance a test's time.
+func sinceBootInRealTime() time.Duration {
+	if now := time.Now(); now == now.Round(0) { // only virtual time lacks a monotonic reading
+		return 0
+	}
+	return sinceBoot()
+}
 
 // Now returns the current instant.
 func Now() Instant { return Instant{time.Now(), SinceBoot()} }
