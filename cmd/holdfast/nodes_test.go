@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gorilla/websocket"
 
 	"holdfast"
 	"holdfast/client"
@@ -334,6 +337,13 @@ func TestMinorityGrantsNothing(t *testing.T) {
 	if _, err := minority.Check(t.Context(), []string{"x"}); holdfast.ErrorCode(err) != holdfast.CodeUnavailable {
 		t.Fatalf("check at one of three nodes: got %v, want unavailable", err)
 	}
+	c.until("the isolated node rejects new WebSockets", func() bool {
+		socket, response, err := websocket.DefaultDialer.Dial("ws"+strings.TrimPrefix(leader.url, "http")+"/stream", nil)
+		if err == nil {
+			socket.Close()
+		}
+		return response != nil && response.StatusCode == http.StatusServiceUnavailable
+	})
 	c.until("two of three nodes grant a lock", func() bool { return ask(majority, "meanwhile", "z") == nil })
 	if err := ask(majority, "other", "x"); holdfast.ErrorCode(err) != holdfast.CodeLocked {
 		t.Fatalf("lock of a key that was granted before: got %v, want locked", err)
