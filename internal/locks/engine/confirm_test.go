@@ -60,6 +60,23 @@ func TestHoldIsEitherConfirmedOrRevoked(t *testing.T) {
 	}
 }
 
+func TestEndedHoldIsConfirmedOnlyIfNoLeaderCanHaveRevokedIt(t *testing.T) {
+	for _, test := range []struct {
+		grant        string
+		revoke, want bool
+	}{{"own grant", false, true}, {"own grant", true, false}, {"inherited grant", false, false}} {
+		e := New(0)
+		tokens, revoke := revocationPaths[test.grant](e, "u")
+		if test.revoke {
+			revoke()
+		}
+		e.Apply(&table.Command{Op: table.Unlock, UID: "u", Tokens: tokens})
+		if got := e.confirm([]storeapi.Update{{UID: "u", Token: tokens[0]}}); got != test.want {
+			t.Errorf("%s, revoked = %v: confirmed = %v, want %v", test.grant, test.revoke, got, test.want)
+		}
+	}
+}
+
 func TestRenewalDuringRevocationAllowsConfirmation(t *testing.T) {
 	e := New(0)
 	tokens, revoke := revocationPaths["own grant"](e, "u")

@@ -17,7 +17,7 @@ import (
 // that has given up.
 
 // runAndConfirm runs st in tx, and confirms the locks whose owners the outcome may reveal. It returns
-// errChanged if one of those locks has ended or is being revoked.
+// errChanged if one of those locks may have been revoked.
 func (tx *txn) runAndConfirm(st step) (reply, error) {
 	database := tx.database
 	result, err := st.run(tx)

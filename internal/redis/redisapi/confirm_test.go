@@ -96,6 +96,29 @@ func TestLockThatIsRevokedDuringAReadIsNotShown(t *testing.T) {
 	}
 }
 
+// If such a read started over, a read of many busy keys would never finish.
+func TestLockThatIsReleasedDuringAReadIsShown(t *testing.T) {
+	for name, open := range everyStore {
+		t.Run(name, func(t *testing.T) {
+			store := open(t)
+			owner := dial(t, serve(t, store, Options{}))
+			for _, release := range []string{"DELEX a IFEQ " + ownValue, "DEL a b"} {
+				owner.expect("LOCK "+ownValue+" 600000 0 a b", "[…")
+				read, released := make(chan struct{}), make(chan struct{})
+				c := dial(t, serve(t, interruptedRead{store, sync.OnceFunc(func() { close(read); <-released })}, Options{}))
+				c.send(strings.Fields("MGET a b"))
+				<-read
+				owner.do(release)
+				close(released)
+				if got, want := c.receive(), "["+ownValue+" "+ownValue+"]"; got != want {
+					t.Errorf("%s: got %s, want %s", release, got, want)
+				}
+				owner.do("DEL b")
+			}
+		})
+	}
+}
+
 func TestRedisReadDoesNotConfirmHTTPLock(t *testing.T) {
 	store := newMemory(t)
 	if _, err := store.Lock(t.Context(), lockRequest("u", "a", "")); err != nil {
@@ -123,8 +146,8 @@ func (s *callCounter) Transact(ctx context.Context, t storeapi.Transaction) (sto
 	return s.Store.Transact(ctx, t)
 }
 
-// A read starts over if one of its locks ends before the confirmation. With a call for each lock, a
-// read of many busy keys would never finish.
+// A read may have to start over if one of its locks ends before the confirmation. A call for each lock
+// would make that much more likely.
 func TestReadConfirmsAllLocksInOneCall(t *testing.T) {
 	store := &callCounter{Store: newMemory(t)}
 	c := dial(t, serve(t, store, Options{}))

@@ -52,13 +52,14 @@ local function transact()
   if updates and not outOfNumbers() then nextNumber() end
   local answer, shortened = {'done', 0, counter()}, {}
   for i, name in ipairs(names) do
-    local owner, _, _, _, ending, new, exp = unpack(ARGV, 7 * i - 3, 7 * i + 3)
+    local owner, _, version, _, ending, new, exp = unpack(ARGV, 7 * i - 3, 7 * i + 3)
     local k = key(name)
     local h = owner ~= '' and hold(k, owner)
     exp = tonumber(exp)
     if h and ending ~= '' then
       answer[#answer + 1] = inlineHold(h)
       release(k, h, 'released')
+      setReturned(owner, name, version) -- see confirm.lua
     elseif h and (new ~= '' or exp > 0) then
       if exp > 0 and now + exp * 1000 < h.deadline then shortened[#shortened + 1] = i - 1 end
       extend(k, h, math.max(exp, 1), new)
