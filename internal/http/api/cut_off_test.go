@@ -1,12 +1,14 @@
 package api
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 
 	"github.com/gorilla/websocket"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 )
 
 func TestCutOffNodeRejectsOnlyNewStreams(t *testing.T) {
@@ -27,4 +29,29 @@ func TestCutOffNodeRejectsOnlyNewStreams(t *testing.T) {
 	old.Next().WantStatus(200)
 	cutOff.Store(false)
 	s.OpenStream()
+}
+
+// cutOffStore rejects the lock requests of clients that fail over, as a node that is cut off does.
+type cutOffStore struct{ storeapi.Store }
+
+func (s cutOffStore) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
+	if storeapi.FailsOver(ctx) {
+		return holdfast.Grant{}, holdfast.Unavailable(nil, "there is no leader")
+	}
+	return s.Store.Lock(ctx, req)
+}
+
+func (s cutOffStore) StartLock(_ context.Context, req holdfast.LockRequest) (storeapi.Call[holdfast.Grant], error) {
+	return storeapi.Lazy(s.Lock, req), nil
+}
+
+func TestOnlyClientsThatFailOverAreRejectedEarly(t *testing.T) {
+	s := openOver(t, cutOffStore{openStore(t)}, Options{})
+	const request = `"uid":"u","keys":"a","wait":60000}`
+	s.Do("POST", "/lock", "{"+request).WantStatus(200)
+	s.Do("POST", "/lock", "{"+request, "Holdfast-Request", "first-request-0001").WantStatus(200)
+	s.Do("POST", "/lock", "{"+request, "Holdfast-Request", "second-request-001", "Holdfast-Keep-Place", "true").WantStatus(503)
+	stream := s.OpenStream()
+	stream.Send(`{"id":1,"op":"lock",` + request)
+	stream.Next().WantStatus(503)
 }
