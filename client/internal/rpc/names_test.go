@@ -230,6 +230,20 @@ func TestRollingRestartWithNewAddressesCausesNoDelay(t *testing.T) {
 	}
 }
 
+// A broken connection may mean that a proxy has timed out, so the client first pings the old address.
+func TestWaiterLeavesAPodThatVanishesWithoutAResponse(t *testing.T) {
+	withPods(t, func(t *testing.T, p *pods) {
+		c := p.caller(Options{})
+		free := p.wait(c)
+		p.replace(0)
+		p.locked(func() { clear(p.stopped) }) // the address drops packets immediately
+		time.Sleep(waiterPatience + headStart)
+		if took := free(); took != 0 {
+			t.Errorf("the grant took %v, want no delay", took)
+		}
+	})
+}
+
 func TestFailoverRepeatsTheLookupWhileDNSIsBehind(t *testing.T) {
 	withPods(t, func(t *testing.T, p *pods) {
 		p.dnsLag = 5 * time.Second

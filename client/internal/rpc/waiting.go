@@ -47,6 +47,12 @@ func (c *Caller) hitProxyTimeout(ctx context.Context, e *endpoint, failed *failu
 	if rejected || !failed.OutcomeUnknown || failed.timedOut() || failed.atFileLimit() || timeout < 0 {
 		return false
 	}
+	if c.ServerCount() > 1 {
+		// If the address has gone silent, the queue position would expire before the ping times out.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, waiterPatience)
+		defer cancel()
+	}
 	if waited < minProxyTimeout || !e.sharedPing(ctx).alive {
 		return false
 	}
