@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 
 	"holdfast/internal/access/auth"
 )
@@ -12,6 +13,8 @@ import (
 // auth.ClientNetwork). It is safe for concurrent use. A nil Limiter allows any number.
 type Limiter struct {
 	maxTotal, maxPerAddress int // zero means no limit
+
+	rejectedHTTP, rejectedElsewhere atomic.Uint64 // see [Server.RejectedConns]
 
 	mu         sync.Mutex
 	total      int
@@ -58,7 +61,21 @@ func (l *Limiter) Acquire(remoteAddr string) (release func(), exceeded string) {
 }
 
 // AcquireConn counts a connection that was accepted elsewhere, such as on the Redis port, toward
-// the limits of s. See [Limiter.Acquire].
+// the limits of s. See [Limiter.Acquire]. The caller must reject a connection that exceeds a limit.
 func (s *Server) AcquireConn(remoteAddr string) (release func(), exceeded string) {
-	return s.connections.Acquire(remoteAddr)
+	release, exceeded = s.connections.Acquire(remoteAddr)
+	if exceeded != "" {
+		s.connections.rejectedElsewhere.Add(1)
+	}
+	return release, exceeded
+}
+
+// RejectedConns returns how many connections the limits have rejected: on the server's own listener,
+// and through [Server.AcquireConn]. An extra connection whose request was served, such as a scrape,
+// does not count.
+func (s *Server) RejectedConns() (own, elsewhere uint64) {
+	if s.connections == nil {
+		return 0, 0
+	}
+	return s.connections.rejectedHTTP.Load(), s.connections.rejectedElsewhere.Load()
 }

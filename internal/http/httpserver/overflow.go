@@ -4,11 +4,12 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// A server that has reached its connection limits must still serve health probes, renewals and
-// unlocks. It therefore accepts up to maxOverflowConns extra connections. When yet another
+// A server that has reached its connection limits must still serve health probes, metrics, renewals
+// and unlocks. It therefore accepts up to maxOverflowConns extra connections. When yet another
 // connection arrives, the server evicts (closes) one of the extra connections to make room.
 //
 // Each time a connection makes progress, it is protected from eviction for one of the durations
@@ -33,21 +34,23 @@ const (
 
 // overflowSet is the set of open connections that exceed the limits.
 type overflowSet struct {
-	changed chan struct{} // wakes makeRoom when a connection is removed or its protectedUntil changes
+	changed  chan struct{}  // wakes makeRoom when a connection is removed or its protectedUntil changes
+	rejected *atomic.Uint64 // counts the connections that were evicted or had a request rejected
 
 	mu   sync.Mutex
 	open []*overflowConn
 }
 
-func newOverflowSet() *overflowSet {
-	return &overflowSet{changed: make(chan struct{}, 1)}
+func newOverflowSet(rejected *atomic.Uint64) *overflowSet {
+	return &overflowSet{changed: make(chan struct{}, 1), rejected: rejected}
 }
 
 // overflowConn is a connection that exceeds the limits.
 type overflowConn struct {
 	limitedConn
 	set      *overflowSet
-	exceeded string // describes the limit that the connection exceeds
+	exceeded string    // describes the limit that the connection exceeds
+	counted  sync.Once // see countRejection
 
 	firstRead      time.Time // when the first bytes arrived; only the reading goroutine uses it
 	protectedUntil time.Time // the connection is not evicted before this time; guarded by set.mu
@@ -73,6 +76,7 @@ func (r *overflowSet) makeRoom() {
 			return
 		}
 		if wait <= 0 {
+			victim.countRejection()
 			victim.Close()
 			continue
 		}
@@ -108,6 +112,11 @@ func (r *overflowSet) notify() {
 	case r.changed <- struct{}{}:
 	default:
 	}
+}
+
+// countRejection counts c as rejected, unless it has been counted already.
+func (c *overflowConn) countRejection() {
+	c.counted.Do(func() { c.set.rejected.Add(1) })
 }
 
 // protect prevents the eviction of c for the duration d, counted from now.
