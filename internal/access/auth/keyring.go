@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"holdfast"
@@ -19,6 +20,7 @@ type Keyring struct {
 type entries struct {
 	tokens       map[[sha256.Size]byte]*entry // keyed by hash, so lookup timing does not reveal a token
 	certificates map[string]*entry
+	digest       func() string // computed at the first call, so that it does not delay a revocation
 }
 
 // entry is an Entry whose grants are sorted for lookup.
@@ -46,6 +48,7 @@ func (k *Keyring) Replace(f *File) {
 			next.tokens[e.SHA256] = known
 		}
 	}
+	next.digest = sync.OnceValue(next.computeDigest)
 	k.current.Store(next)
 	k.long.check()
 }
