@@ -23,11 +23,13 @@ type Status struct {
 func (Status) Help() string {
 	return `Prints the server's version and readiness, the numbers of locks and waiting requests,
 the request that has waited longest, and the cluster's nodes, including any whose disk has
-failed. The output omits details that your access token has no permission to read.
+failed. The output omits details that your access token has no permission to read, and
+says so if the token is not valid.
 
 Each server is tried once, and the exit status is 69 if none is ready. If several servers
 are given, the output also shows which of them are ready, and warns if they do not share
-their locks.
+their locks or have loaded different auth files. To compare the auth files, your access
+token needs the "metrics" permission.
 
 Examples:
 
@@ -47,6 +49,9 @@ type status struct {
 	Cluster *holdfast.Cluster `json:"cluster,omitempty"`
 	Servers []serverStatus    `json:"servers,omitempty"` // set only if several servers are configured
 
+	Unauthenticated string `json:"unauthenticated,omitempty"` // why the caller's credentials were rejected
+	AuthFilesDiffer bool   `json:"auth_files_differ,omitempty"`
+
 	single bool // the server is not a cluster node
 
 	// These fields hold the text to print when a value is missing. For example, noCluster is
@@ -55,14 +60,18 @@ type status struct {
 }
 
 const (
-	hidden  = "not visible to this token"
-	unknown = "unknown"
+	hidden     = "not visible to this token"
+	needsToken = "needs a valid token"
+	unknown    = "unknown"
 )
 
 // missingReason returns the text to print for a field whose request failed with err.
 func missingReason(err error) string {
-	if code := holdfast.ErrorCode(err); code == holdfast.CodeForbidden || code == holdfast.CodeUnauthenticated {
+	switch holdfast.ErrorCode(err) {
+	case holdfast.CodeForbidden:
 		return hidden
+	case holdfast.CodeUnauthenticated:
+		return needsToken
 	}
 	return unknown
 }
@@ -82,6 +91,7 @@ func (c *Status) Run() error {
 		go func() { probed <- probeServers(ctx, c.Flags) }()
 		s, notReady := readStatus(ctx, locks)
 		s.Servers = <-probed
+		s.AuthFilesDiffer = authFilesDiffer(s.Servers)
 		warnIfSeparate(s.Servers)
 		if refusal := holdfast.ErrorCode(notReady); notReady != nil && refusal != holdfast.CodeUnavailable {
 			return notReady
@@ -114,6 +124,9 @@ func readStatus(ctx context.Context, locks *client.Client) (s status, notReady e
 	var metrics bytes.Buffer
 	err = locks.Metrics(ctx, &metrics)
 	s.Version, s.noVersion = versionIn(metrics.Bytes()), missingReason(err)
+	if holdfast.ErrorCode(err) == holdfast.CodeUnauthenticated {
+		s.Unauthenticated = connect.Message(err)
+	}
 	if notReady != nil {
 		return s, notReady
 	}

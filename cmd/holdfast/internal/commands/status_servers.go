@@ -17,14 +17,15 @@ type serverStatus struct {
 	Service string `json:"service,omitempty"` // the service name, if the server reports one
 	Ready   bool   `json:"ready"`
 	Problem string `json:"problem,omitempty"` // why it is not ready
+	authState
 }
 
 // connectTimeout is how long a server may take to accept a connection, which allows for one lost
 // packet. The client's own, longer timeouts apply to the DNS lookup and to the response.
 const connectTimeout = 2 * time.Second
 
-// probeServers queries each server in flags once, concurrently. It returns nil if only one server
-// is configured.
+// probeServers queries each server in flags, concurrently. It returns nil if only one server is
+// configured.
 func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 	servers := flags.Servers()
 	if len(servers) == 1 {
@@ -33,10 +34,10 @@ func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 	states := make([]serverStatus, len(servers))
 	var probes sync.WaitGroup
 	for i, server := range servers {
-		one := flags
-		one.Server, one.Patience = []string{server}, 0
+		one := onlyServer(flags, server)
 		states[i].Server = server
 		probes.Go(func() { states[i].Service = one.ServiceName(ctx, server) })
+		probes.Go(func() { states[i].authState = readAuthState(ctx, one) })
 		probes.Go(func() {
 			locks, err := one.Client()
 			if err == nil {
@@ -50,7 +51,14 @@ func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 		})
 	}
 	probes.Wait()
+	recheckAuthFiles(ctx, flags, states)
 	return states
+}
+
+// onlyServer returns a copy of flags that tries only the given server, and only once.
+func onlyServer(flags connect.Flags, server string) connect.Flags {
+	flags.Server, flags.Patience = []string{server}, 0
+	return flags
 }
 
 var errNoConnection = errors.New("it does not answer: the connection timed out")
