@@ -21,7 +21,7 @@ type Force struct {
 	Reason settings.NonEmpty `required:"" placeholder:"TEXT" help:"Reason to record in the audit log, at most 1024 bytes."`
 	Key    string            `arg:"" optional:"" complete:"@key" help:"Key to release. Required unless --uid-prefix is given."`
 
-	UIDPrefix settings.NonEmpty `name:"uid-prefix" placeholder:"TEXT" help:"Instead of one key, release all locks whose owner's uid starts with TEXT, such as HOST/PID/ for a dead process."`
+	UIDPrefix settings.NonEmpty `name:"uid-prefix" placeholder:"TEXT" help:"Instead of one key, release all locks whose owner's uid starts with TEXT, such as HOST/PID/ for a dead process. Done markers are kept."`
 	Yes       bool              `short:"y" help:"With --uid-prefix, do not ask for confirmation."`
 
 	connect.JSONFlags
@@ -51,6 +51,9 @@ owner was given a uid prefix, that prefix comes before the host name.
 With --uid-prefix, the command first lists the matching locks on stderr. On a
 terminal, it then asks you to confirm. The command does not release a lock that is
 renewed after it was listed. Other owners keep their shared locks on the same keys.
+
+With --uid-prefix, the command keeps the done markers of finished jobs, and says how
+many it kept. To make a finished job run again, release its key KEY/done.
 
 Examples:
 

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,15 +14,16 @@ import (
 	"holdfast"
 	"holdfast/client"
 	"holdfast/cmd/holdfast/internal/output"
+	"holdfast/internal/locks/donemark"
 )
 
 // releaseOwners lists the holds of every owner whose uid starts with c.UIDPrefix, and prints them.
 // On a terminal, it asks for confirmation. It then force-releases each hold that has not been
-// renewed since it was listed.
+// renewed since it was listed. It keeps done markers, because their jobs would otherwise run again.
 //
 // releaseOwners continues after errors, and reports each hold that it did not release.
 func (c *Force) releaseOwners(ctx context.Context, locks *client.Client) (released []holdfast.Released, err error) {
-	holds, err := c.holdsOfOwners(ctx, locks)
+	holds, markers, err := c.holdsOfOwners(ctx, locks)
 	if err != nil {
 		return nil, err
 	}
@@ -29,11 +31,17 @@ func (c *Force) releaseOwners(ctx context.Context, locks *client.Client) (releas
 	if mayHideKeys(ctx, locks) {
 		among = amongListed
 	}
+	if len(holds) == 0 && markers > 0 {
+		say("nothing was released: the owners whose uid starts with %q hold only done markers%s", string(c.UIDPrefix), among)
+		announceMarkers(markers)
+		return nil, nil
+	}
 	if len(holds) == 0 {
 		say("nothing was released: no owner whose uid starts with %q holds a key%s", string(c.UIDPrefix), among)
 		return nil, nil
 	}
 	c.announce(holds, among)
+	announceMarkers(markers)
 	if !c.Yes && output.IsTerminal(os.Stdin) && output.IsTerminal(os.Stderr) && output.StdoutIsTerminal() {
 		if err := confirm(ctx, os.Stdin); err != nil {
 			return nil, err
@@ -68,6 +76,12 @@ func (c *Force) announce(holds []holdfast.ForceRequest, among string) {
 	say("the prefix %q matches %s holding %s%s:", string(c.UIDPrefix), count(len(owners), "owner"), count(len(holds), "lock"), among)
 	for _, hold := range holds {
 		fmt.Fprintf(os.Stderr, "  %s, held by %s\n", output.Printable(hold.Key), output.Printable(hold.UID))
+	}
+}
+
+func announceMarkers(n int) {
+	if n > 0 {
+		say("keeping %s, so that finished jobs do not run again; to release one, use holdfast force KEY/done", count(n, "done marker"))
 	}
 }
 
@@ -110,19 +124,24 @@ func whyNotReleased(ctx context.Context, locks *client.Client, req holdfast.Forc
 	return "the lock is no longer held", nil
 }
 
-// holdsOfOwners returns a force request for each hold whose uid starts with c.UIDPrefix.
-func (c *Force) holdsOfOwners(ctx context.Context, locks *client.Client) (holds []holdfast.ForceRequest, err error) {
+// holdsOfOwners returns a force request for each hold whose uid starts with c.UIDPrefix. It
+// omits done markers, and returns their number.
+func (c *Force) holdsOfOwners(ctx context.Context, locks *client.Client) (holds []holdfast.ForceRequest, markers int, err error) {
 	found, err := listAll(ctx, locks, holdfast.ListRequest{Search: string(c.UIDPrefix), Waiters: 1})
 	for _, lock := range found {
 		for _, h := range lock.Holders {
 			if !strings.HasPrefix(h.UID, string(c.UIDPrefix)) {
 				continue
 			}
+			if donemark.Is(ctx, locks.History, lock.Key, h) {
+				markers++
+				continue
+			}
 			if lock.AsOf == 0 {
-				return nil, errors.New("nothing was released: the server is too old to report whether a lock was renewed; upgrade it, or release the keys one by one")
+				return nil, 0, errors.New("nothing was released: the server is too old to report whether a lock was renewed; upgrade it, or release the keys one by one")
 			}
 			holds = append(holds, holdfast.ForceRequest{Key: lock.Key, UID: h.UID, MaxVersion: h.Version, AsOf: lock.AsOf, Reason: string(c.Reason)})
 		}
 	}
-	return holds, err
+	return holds, markers, cmp.Or(err, context.Cause(ctx))
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/client"
 	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/internal/http/api"
@@ -84,5 +85,37 @@ func TestForceAsksBeforeItReleases(t *testing.T) {
 	silent, _ := io.Pipe()
 	if err := confirm(ctx, silent); exit.Status(err) != exit.SignalBase+int(syscall.SIGINT) {
 		t.Errorf("got %v, want the signal", err)
+	}
+}
+
+func TestForceKeepsTheDoneMarkersOfAProcess(t *testing.T) {
+	store := memory.New()
+	defer store.Close()
+	server := httptest.NewServer(api.New(store, api.Options{}))
+	defer server.Close()
+	locks, err := client.Options{UIDPrefix: "dead/"}.New(server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer locks.Close()
+	for _, key := range []string{"tasks/done", "pay/3"} {
+		if _, err := locks.Lock(t.Context(), holdfast.LockRequest{UID: "dead/web/7/a", Keys: holdfast.Keys(key), Exp: time.Hour}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	work := func(context.Context, []holdfast.Token) error { return nil }
+	for key, options := range map[string][]client.Option{"pay/1": nil, "pay/2": {client.UID("dead/worker")}} {
+		if _, err := locks.Once(t.Context(), key, time.Hour, work, options...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flags := connect.JSONFlags{Flags: connect.Flags{Server: []string{server.URL}}}
+	if err := (&Force{JSONFlags: flags, Reason: "test", UIDPrefix: "dead/", Yes: true}).Run(); err != nil {
+		t.Error(err)
+	}
+	for key, want := range map[string]int{"pay/1/done": 1, "pay/2/done": 1, "pay/3": 0, "tasks/done": 0} {
+		if lock, err := store.Get(t.Context(), key); err != nil || len(lock.Holders) != want {
+			t.Errorf("%s: got %d holders, %v, want %d", key, len(lock.Holders), err, want)
+		}
 	}
 }
