@@ -40,7 +40,7 @@ func historyRows(h holdfast.History, req holdfast.HistoryRequest) []historyRow {
 	}
 	for _, p := range h.Abandoned {
 		others = append(others, historyRow{"waited", holdfast.PastHold{
-			Key: p.Key, UID: p.UID, From: p.From, Until: p.Until, End: endGaveUp, Waited: p.Until.Sub(p.From), Note: p.Note,
+			Key: p.Key, UID: p.UID, From: p.From, Until: p.Until, End: endGaveUp, Waited: p.Until.Sub(p.From), Note: p.Note, Weight: p.Weight,
 		}})
 	}
 	for _, p := range h.Deadlocks {
@@ -86,6 +86,9 @@ func historyTable(flags output.TableFlags, rows []historyRow, key string) *outpu
 		{Heading: "BY", Kind: output.Name, Optional: true, Drop: 3},
 		{Heading: "REASON", Kind: output.Text, Optional: true, Drop: 6},
 		{Heading: "NOTE", Kind: output.Text, Optional: true, Drop: 7},
+	}
+	if slices.ContainsFunc(rows, func(r historyRow) bool { return r.Weight > 1 }) {
+		columns = append(columns, output.Column{Heading: "WEIGHT", Optional: true, Drop: 5})
 	}
 	t := flags.NewTable(columns...)
 	for _, r := range rows {
@@ -143,9 +146,14 @@ func (r *historyRow) cells(t *output.Table) []string {
 	}
 	cells := []string{r.Key, state, r.UID, version, from, historyTime(t, r.Until, r.From), waited, string(r.End)}
 	if t.Human {
-		return append(cells, string(r.Outcome), exp, r.By, r.Reason, r.Note)
+		cells = append(cells, string(r.Outcome), exp, r.By, r.Reason, r.Note)
+	} else {
+		cells = append(cells, r.By, r.Reason, r.Note, exp, times) // scripts rely on this order
 	}
-	return append(cells, r.By, r.Reason, r.Note, exp, times) // scripts rely on this order
+	if r.Weight > 1 { // the output for other locks has no such column
+		cells = append(cells, strconv.Itoa(int(r.Weight)))
+	}
+	return cells
 }
 
 // printHistory prints t, which is the table of the given rows, and explains its marks.
