@@ -104,3 +104,50 @@ func TestReleaseOfAProcessSparesWhatTheTokenMayNotForce(t *testing.T) {
 		t.Errorf("%q, want one request, for mine/a", asked)
 	}
 }
+
+func TestReleaseOfAProcessKeepsDoneMarkers(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	s.lock("web-1/77/a", "", "tasks/done", "a")
+	// These are the uids of the markers of "holdfast run", of TypeScript, and of Go and Python.
+	s.lock("web-1/77/once-b", "", "pay/1/done")
+	s.lock("web-1/77/once-c/done", "", "pay/2/done")
+	endRun := s.lock("web-1/77/once-d", "", "pay/3")
+	s.lock("web-1/77/ABCDEFGHIJKLMNOPQRSTUVWXYZ", "", "pay/3/done")
+	endRun()
+	l := desktop
+	l.hash = "#uid=web-1/77/a"
+	p := s.browse(l).waitLive()
+	p.wantHolder("a", "web-1/77/a")
+	p.js(`document.getElementById("process-open").click()`)
+	p.wantShown("process", "This process holds 2 locks. 3 done markers are kept", "tasks/done")
+	p.press("web-1 is gone")
+	p.confirm()
+	p.want(`/Released 2 locks held by .*3 done markers are kept/.test(document.body.innerText)`, "true")
+	for key, want := range map[string]int{"a": 0, "tasks/done": 0, "pay/1/done": 1, "pay/2/done": 1, "pay/3/done": 1} {
+		if lock, err := s.store.Get(t.Context(), key); err != nil || len(lock.Holders) != want {
+			t.Errorf("%s has the holders %v, %v; want %d", key, lock.Holders, err, want)
+		}
+	}
+}
+
+func TestPossibleDoneMarkerIsKeptWithoutAHistory(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t, func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/history" {
+				refuse(w, http.StatusNotFound, `{"error":"not_found","message":"no history"}`)
+				return
+			}
+			next.ServeHTTP(w, r)
+		})
+	})
+	p := s.browse(desktop).waitLive()
+	p.js(`import("./ui/markers.js").then(async ({ isDoneMarker }) => {
+		const holder = { uid: "web-1/77/a", mode: "exclusive", exp: 10000, held: 60000 };
+		window.verdicts = [await isDoneMarker("k/done", { ...holder, heard: 60000 }), await isDoneMarker("k/done", { ...holder, heard: 5000 })];
+	})`)
+	p.want(`String(window.verdicts)`, `"true,false"`)
+}

@@ -2,7 +2,7 @@
 
 import { to } from "./address.js";
 import { h, mark } from "./dom.js";
-import { duration } from "./format.js";
+import { duration, weightOf } from "./format.js";
 import { fittedKey, fittedOwner, jobOf, owner, spelled, visible } from "./names.js";
 import { resultOf } from "./outcome.js";
 
@@ -32,7 +32,7 @@ const describe = {
       hint: `fencing token ${version}`,
       details: [
         outcome === "lost" && ending, by && `Released by: ${by}`, reason && `Reason: ${reason}`, note && `Note: ${note}`,
-        mode === "shared" && "shared", waited > 0 && `waited ${duration(waited, true)}`, twoClocks && "times may be inexact",
+        mode === "shared" && "shared", weightOf(hold), waited > 0 && `waited ${duration(waited, true)}`, twoClocks && "times may be inexact",
       ],
     };
   },
@@ -45,7 +45,7 @@ const describe = {
 };
 
 /** @type {(request: object, result: string, tone?: string) => Line} */
-const wait = (request, result, tone) => ({ ...request, result, tone, details: [request.note && `Note: ${request.note}`] });
+const wait = (request, result, tone) => ({ ...request, result, tone, details: [request.note && `Note: ${request.note}`, weightOf(request)] });
 
 /**
  * Creates the row of an entry.

@@ -56,3 +56,10 @@ export function compare(a, b) {
 }
 
 const isSurrogate = (unit) => unit >= 0xd800 && unit <= 0xdfff;
+
+/**
+ * Returns the weight of a holder, a waiter or an entry of the history in words, or "" for the default of 1.
+ * @param {{ weight?: number }} request
+ * @returns {string}
+ */
+export const weightOf = ({ weight = 1 }) => (weight > 1 ? `weight ${number(weight)}` : "");

@@ -4,7 +4,7 @@
 import { ofKey } from "./address.js";
 import { ask } from "./ask.js";
 import { $, h, reconcile } from "./dom.js";
-import { timeOfDay } from "./format.js";
+import { timeOfDay, weightOf } from "./format.js";
 import { keyName, owner, visible } from "./names.js";
 import { parseNote, resultOf } from "./outcome.js";
 
@@ -69,10 +69,10 @@ const words = {
   granted: "granted", released: "released", expired: "expired", forced: "forced", waiting: "queued", cancelled: "cancelled", gap: "missed",
 };
 
-function make({ type, key, uid, reason, when }) {
+function make({ type, key, uid, weight, reason, when }) {
   const what = type === "gap"
     ? h("span", { className: "by" }, "Some events were missed. The locks shown are up to date.")
-    : h("span", {}, h("a", { href: ofKey(key) }, h("bdi", { className: "key", translate: false, title: visible(key) }, ...keyName(key, LONG))), " ", h("span", { className: "by", title: visible(uid) }, owner(uid)));
+    : h("span", {}, h("a", { href: ofKey(key) }, h("bdi", { className: "key", translate: false, title: visible(key) }, ...keyName(key, LONG))), " ", h("span", { className: "by", title: visible(uid) }, owner(uid), weight > 1 ? `, ${weightOf({ weight })}` : ""));
   const word = h("span", { className: "type" }, words[type] ?? type);
   word.dataset.type = type;
   const time = when ? h("time", { dateTime: when.toISOString() }, timeOfDay(when)) : h("span", { className: "when" }, "earlier");

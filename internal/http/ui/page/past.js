@@ -5,7 +5,7 @@ import { ask, coalesced, words } from "./ask.js";
 import { to } from "./address.js";
 import { $, h, mark, say, sayParts } from "./dom.js";
 import { entryRow } from "./entries.js";
-import { duration, endOf, moment, zone } from "./format.js";
+import { duration, endOf, moment, weightOf, zone } from "./format.js";
 import { jobOf, owner, spelled, visible } from "./names.js";
 import { resultOf } from "./outcome.js";
 import { addressed, minuteOf, spanOf, typed } from "./when.js";
@@ -189,7 +189,7 @@ const write = {
     const { outcome, failure, note } = resultOf(hold);
     const took = until && duration(Date.parse(until) - Date.parse(from), true);
     const facts = [
-      waited > 0 ? `acquired after waiting ${duration(waited, true)}` : "", mode === "shared" ? "shared" : "", `fencing token ${version}`,
+      waited > 0 ? `acquired after waiting ${duration(waited, true)}` : "", mode === "shared" ? "shared" : "", weightOf(hold), `fencing token ${version}`,
       end === "expired" && exp ? `TTL ${duration(exp, true)}` : "", twoClocks ? "times may be inexact: a server restarted, the leader changed, or a clock was adjusted" : "",
     ].filter(Boolean);
     const how = ends[end] ?? end;
@@ -204,15 +204,15 @@ const write = {
     const what = tone(ofRun && outcome !== "running" && end !== "forced" ? outcome : end, ...ofRun ?? [until ? `held it for ${took}, ${how}` : "holds it"]);
     return entry(from, until, [name(uid), " ", what], { "Released by": by, Reason: reason, Note: note }, facts.join(" · "));
   },
-  granted({ uid, note, waited, from }) {
-    return entry(new Date(Date.parse(from) - waited).toISOString(), from, [name(uid), " ", tone("", `waited ${duration(waited, true)}, then acquired it`)], { Note: note });
+  granted({ uid, weight, note, waited, from }) {
+    return entry(new Date(Date.parse(from) - waited).toISOString(), from, [name(uid), " ", tone("", `waited ${duration(waited, true)}, then acquired it`)], { Note: note }, weightOf({ weight }));
   },
-  waits({ uid, note, from }) { // without a duration, which would be old while nothing happens
-    return entry(from, undefined, [name(uid), " ", tone("", "is still waiting")], { Note: note });
+  waits({ uid, weight, note, from }) { // without a duration, which would be old while nothing happens
+    return entry(from, undefined, [name(uid), " ", tone("", "is still waiting")], { Note: note }, weightOf({ weight }));
   },
-  left({ uid, note, from, until }) {
+  left({ uid, weight, note, from, until }) {
     const waited = duration(Date.parse(until) - Date.parse(from), true);
-    return entry(from, until, [name(uid), " ", tone("left", `waited ${waited}, then gave up`)], { Note: note });
+    return entry(from, until, [name(uid), " ", tone("left", `waited ${waited}, then gave up`)], { Note: note }, weightOf({ weight }));
   },
   deadlock({ time, cycle }) {
     const links = cycle.flatMap(({ uid, key }, i) => [...i > 0 ? [", ", name(uid)] : [" it"], " waited for ", keyLink(key)]);

@@ -4,12 +4,14 @@ import { Refusal, ask, list, words } from "./ask.js";
 import { name, prepare, tell } from "./dialogs.js";
 import { $, h, say } from "./dom.js";
 import { count } from "./format.js";
+import { isDoneMarker } from "./markers.js";
 import { spelled } from "./names.js";
 
 const MOST = 1_000; // locks that the server sends at most
+const LOOKUPS = 20; // holds whose history is requested concurrently
 
 let offered = ""; // the process whose locks the button releases
-let chosen = {}; // { process, seen } of the dialog; a new object each time that it opens
+let chosen = {}; // { process, seen, markers } of the dialog; a new object each time that it opens
 
 /** Returns HOST/PID/, with which the names of all owners in a process begin, or "" if the name of this owner has no such part. */
 const processOf = (uid) => /^.*\/\d+\/(?=[^/]+$)/.exec(uid)?.[0] ?? "";
@@ -22,7 +24,7 @@ export function offer(uid, locks) {
 }
 
 async function open() {
-  const asked = { process: offered, seen: [] };
+  const asked = { process: offered, seen: [], markers: 0 };
   chosen = asked;
   $("process-name").replaceChildren(...spelled(asked.process));
   $("process-holds").replaceChildren();
@@ -37,20 +39,49 @@ async function open() {
     if (asked !== chosen) return;
     $("process-holds").replaceChildren(...asked.seen.map(({ item }) => item));
     const locks = count(asked.seen.length, "lock");
-    say($("process-facts"), more ? `Showing the first ${locks}. Release them, then open this dialog again for the rest.` : `This process holds ${locks}.`);
+    const facts = more ? `Showing the first ${locks}. Release them, then open this dialog again for the rest.` : `This process holds ${locks}.`;
+    say($("process-facts"), facts + keptMarkers(asked));
     $("process-do").disabled = asked.seen.length === 0;
   } catch (error) {
     if (asked === chosen) say($("process-facts"), `Cannot load the locks: ${words(error)}.`);
   }
 }
 
-/** Fills asked.seen with the holds of the process. Returns whether there may be more. */
-async function look({ process, seen }) {
+/**
+ * Returns the sentence about the done markers of a process, with a leading space, or "" if it has none.
+ * @param {{ markers: number }} asked
+ * @returns {string}
+ */
+const keptMarkers = ({ markers }) =>
+  (markers > 0 ? ` ${count(markers, "done marker is", "done markers are")} kept, so that finished jobs do not run again.` : "");
+
+/**
+ * Returns the holders in locks that belong to the process and are done markers. It stops early if the dialog is reopened.
+ * @param {{ process: string }} asked
+ * @param {{ key: string, holders: import("./markers.js").Holder[] }[]} locks
+ * @returns {Promise<Set<object>>}
+ */
+async function findMarkers(asked, locks) {
+  const holds = locks.flatMap(({ key, holders }) => holders.filter(({ uid }) => uid.startsWith(asked.process)).map((holder) => ({ key, holder })));
+  const markers = new Set();
+  for (let i = 0; i < holds.length && asked === chosen; i += LOOKUPS) {
+    await Promise.all(holds.slice(i, i + LOOKUPS).map(async ({ key, holder }) => {
+      if (await isDoneMarker(key, holder)) markers.add(holder);
+    }));
+  }
+  return markers;
+}
+
+/** Fills asked.seen with the holds of the process, and counts its done markers instead of adding them. Returns whether there may be more. */
+async function look(asked) {
+  const { process, seen } = asked;
   let after;
   do {
     const page = await list({ search: process, limit: MOST, waiters: 1, after });
+    const markers = await findMarkers(asked, page.locks);
+    asked.markers += markers.size;
     for (const { key, holders, as_of: asOf, may_force: mayForce } of page.locks) {
-      for (const { uid, version } of holders.filter((holder) => holder.uid.startsWith(process))) {
+      for (const { uid, version } of holders.filter((holder) => holder.uid.startsWith(process) && !markers.has(holder))) {
         const outcome = h("span", { className: "facts" });
         const hold = { key, uid, version, asOf, outcome, item: h("li", {}, name(key), ", held by ", name(uid), " ", outcome) };
         if (mayForce === false) hold.stays = ["you do not have permission to release it"];
@@ -84,12 +115,12 @@ async function release() {
     hold.item.remove();
     asked.seen.splice(asked.seen.indexOf(hold), 1);
   }
-  const done = [`Released ${count(released, "lock")} held by `, name(asked.process), "."];
+  const done = [`Released ${count(released, "lock")} held by `, name(asked.process), `.${keptMarkers(asked)}`];
   if (!here() || asked.seen.length === 0) {
     if (here()) $("process").close();
     return tell(...done);
   }
-  say($("process-facts"), `Released ${count(released, "lock")}. ${count(asked.seen.length, "lock was", "locks were")} not released.`);
+  say($("process-facts"), `Released ${count(released, "lock")}. ${count(asked.seen.length, "lock was", "locks were")} not released.${keptMarkers(asked)}`);
   $("process-do").disabled = false;
 }
 
