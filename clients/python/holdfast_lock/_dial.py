@@ -100,8 +100,8 @@ def _establish(
         while not is_connected(sock):
             yield
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if server.tls:
-            sock = secure = server.tls.wrap_socket(
+        if context := server.tls_context():
+            sock = secure = context.wrap_socket(
                 sock, server_hostname=server.name,
                 do_handshake_on_connect=False,
             )

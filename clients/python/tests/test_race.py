@@ -10,6 +10,8 @@ from holdfast_lock._race import Replaced
 from holdfast_lock._service import Service
 from holdfast_lock._watchdog import Watchdog
 
+from .test_logs import record_logs
+
 
 class RaceTest(unittest.TestCase):
     def setUp(self):
@@ -91,6 +93,21 @@ class RaceTest(unittest.TestCase):
     def test_lost_race_is_followed_by_a_pause(self):
         raced = [self.pong_after(10) for _ in range(3)]
         self.assertEqual(raced, [True, False, True])
+
+    def test_outcomes_are_logged(self):
+        log = record_logs(self)
+        self.pong_after(2)
+        self.pong_after(12)
+        self.pong_after(5)
+        log.wait_for("race skipped")
+        self.assertRegex(
+            "\n".join(record.getMessage() for record in log.records),
+            r"race started: a:80 is silent\n"
+            r"race cancelled after 1.5 s: the silent stream has recovered\n"
+            r"race started: a:80 is silent\n"
+            r"race lost after 9.2 s: no handshake succeeded\n"
+            r"race skipped: races are paused for [\d.]+ s$",
+        )
 
     def test_blocked_process_sends_no_burst_of_handshakes(self):
         self.now = 10
