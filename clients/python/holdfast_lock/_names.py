@@ -49,13 +49,13 @@ def _resolver() -> Callable[..., list[Any]]:
     gevent's getaddrinfo would leak the descriptors of an event loop in each.
     """
     resolver: Callable[..., list[Any]] = socket.getaddrinfo
-    if gevent_uses_real_threads():
+    if _gevent_uses_real_threads():
         monkey = sys.modules["gevent.monkey"]
         resolver = monkey.get_original("socket", "getaddrinfo")
     return resolver
 
 
-def gevent_uses_real_threads() -> bool:
+def _gevent_uses_real_threads() -> bool:
     """Whether gevent is loaded, but has not turned threads into greenlets."""
     monkey = sys.modules.get("gevent.monkey")
     return bool(monkey and not monkey.is_module_patched("threading"))

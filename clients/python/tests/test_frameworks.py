@@ -158,6 +158,50 @@ print(counts[-1] - counts[0])
         )
         self.assertEqual((result.stdout, result.stderr), ("0\n", ""))
 
+    @needs("gevent")
+    def test_keeper_takes_only_a_stream_that_works_in_its_thread(self):
+        program = """
+import sys, time
+from gevent import monkey, socket
+if sys.argv[1] == "early":
+    monkey.patch_all()
+from holdfast_lock import Client, _keeper_stream, _registry
+_keeper_stream.IDLE = 600
+locks = Client()
+service = _registry.service_of(locks._settings)
+keeper = service.keeper
+def renew():
+    extended = held._lease.extended
+    keeper._renew_all_at = 0
+    keeper.wake()
+    while held._lease.extended == extended:
+        time.sleep(0.01)
+with locks.hold("worker-id", exp=600) as held:
+    renew()
+    if sys.argv[1] == "late":
+        monkey.patch_all()
+        socket.getaddrinfo("127.0.0.1", 80)  # sets up gevent's resolver
+    locks.close()
+    locks.check("request")
+    (idle,) = service.links
+    idle.used += 600  # keeps it in the pool
+    broken = keeper._stream.link
+    broken.sock.shutdown(socket.SHUT_RD)
+    while keeper._stream.link in (None, broken):
+        time.sleep(0.01)
+    print(keeper._stream.link is idle, flush=True)
+    renew()
+"""
+        for patching, takes in ("early", True), ("late", False):
+            with self.subTest(patching):
+                result = self.run_program(
+                    program.replace("sys.argv[1]", repr(patching)),
+                    "-W", "ignore",
+                )
+                self.assertEqual(
+                    (result.stdout, result.stderr), (f"{takes}\n", "")
+                )
+
     @needs("uvloop")
     def test_uvloop_cancels_a_block_whose_hold_is_lost(self):
         result = self.run_program(
