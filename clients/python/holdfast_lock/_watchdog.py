@@ -49,7 +49,7 @@ class Watchdog:
         if self.pinged < math.inf:
             if self.race.is_active:
                 self._recovered = now
-            self.race.close()
+            self.race.close("the silent stream has recovered")
             self._down = None
             self.pinged = self._race_at = math.inf
 

@@ -9,6 +9,7 @@ from holdfast_lock import AsyncClient, Client, Error, _loops, _sockets
 from holdfast_lock._reconnect import ReconnectLimit
 
 from .harness import Proxy, TestCase, eventually, extend_soon
+from .test_logs import record_logs
 
 NO_LEADER = {"status": 503, "error": "unavailable", "message": "no leader"}
 BUSY = {"status": 429, "error": "limit", "message": "busy", "busy": True}
@@ -39,6 +40,16 @@ class OneAddressTest(TestCase):
             granted = held._lease.extended
             extend_soon(held.uid)
             eventually(lambda: held._lease.extended > granted)
+
+    def test_retired_renewal_stream_is_logged(self):
+        log = record_logs(self)
+        with (
+            self.isolate(_sockets.Link, "ask_all", lambda: [NO_LEADER]),
+            Client(self.proxy.url).hold("logged", exp=15) as held,
+        ):
+            extend_soon(held.uid)
+            record = log.wait_for("renewal stream to")
+        self.assertRegex(record.getMessage(), r":\d+ retired: no leader$")
 
     def drain(self, kind, method, reject):
         """Rejects the next call of `method`, and all later connections."""
