@@ -28,6 +28,8 @@ export interface PastHold {
   uid: string;
   mode: Mode;
   limit?: number;
+  /** The number of permits. It is absent if it is 1. */
+  weight?: number;
   version: number;
   note?: string;
   /** ms in the queue before the grant. */
@@ -58,6 +60,8 @@ export interface PastWait {
   uid: string;
   mode: Mode;
   limit?: number;
+  /** The number of permits. It is absent if it is 1. */
+  weight?: number;
   note?: string;
   from: string;
   until: string;
