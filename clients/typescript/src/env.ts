@@ -1,12 +1,29 @@
+interface Environment {
+  servers: string[] | undefined;
+  token: string | undefined;
+  uidPrefix: string | undefined;
+  certificate: string | undefined;
+}
+
 /** The settings of a client that the environment has. An empty variable counts as not set. */
-export function readEnv(): { servers: string[] | undefined; token: string | undefined; certificate: string | undefined } {
+export function readEnv(): Environment {
   const { process } = globalThis as { process?: { env?: Record<string, string | undefined> } };
   const read = (name: string) => unquote(process?.env?.[name] ?? "") || undefined;
   return {
     servers: read("HOLDFAST_SERVER")?.split(",").map((server) => server.trim()),
     token: read("HOLDFAST_TOKEN"),
+    uidPrefix: readIfAllowed(() => read("HOLDFAST_UID_PREFIX")),
     certificate: read("HOLDFAST_CLIENT_CERT"),
   };
+}
+
+/** Returns undefined if `read` throws, as it does in Deno for a variable that `--allow-env=…` does not list. */
+function readIfAllowed(read: () => string | undefined): string | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
 }
 
 /**

@@ -75,6 +75,20 @@ suite("settings", { timeout: 120_000 }, () => {
     assert.throws(() => Holdfast.fromEnv(), { name: "TypeError", message: /^HOLDFAST_CLIENT_CERT/ });
   });
 
+  test("fromEnv reads the uid prefix, unless the option is set", async (t) => {
+    const { url } = await serve(t);
+    const { env } = process;
+    t.after(() => (process.env = env));
+    process.env = { HOLDFAST_SERVER: url, HOLDFAST_UID_PREFIX: '"report:"\r\n' };
+    const prefixOf = async (holdfast) => /^(\w+:)?/.exec((await holdfast.lock("x", { mode: "shared" })).uid)[0];
+    const clients = [Holdfast.fromEnv(), Holdfast.fromEnv({ uidPrefix: "own:" }), Holdfast.fromEnv({ uidPrefix: "" }), new Holdfast(url)];
+    assert.deepEqual(await Promise.all(clients.map(prefixOf)), ["report:", "own:", "", ""]);
+    process.env.HOLDFAST_UID_PREFIX = "x".repeat(81);
+    assert.throws(() => Holdfast.fromEnv(), { name: "TypeError", message: /^HOLDFAST_UID_PREFIX: must be/ });
+    Object.defineProperty(process.env, "HOLDFAST_UID_PREFIX", { get: () => assert.fail("Deno denies access") });
+    assert.equal(await prefixOf(Holdfast.fromEnv()), "");
+  });
+
   test("a running hold keeps trying", async () => {
     const expired = Object.assign(new Error("certificate has expired"), { code: "CERT_HAS_EXPIRED" });
     let extensions = 0;
