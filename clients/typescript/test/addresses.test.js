@@ -102,6 +102,19 @@ suite("addresses", { timeout: 120_000, skip }, () => {
     assert.ok(at[two].requests.length > 0);
   });
 
+  test("a race finds a server that has returned with a new address", async (t) => {
+    const { url, at, token } = await serveAt(t, [one, two, three]);
+    const found = [one, two];
+    resolve(t, found);
+    at[two].silent = true;
+    const holdfast = new Holdfast(url, { token, patience: 0 });
+    await holdfast.check("x");
+    found[1] = three;
+    at[one].silent = true;
+    assert.equal(await holdfast.check("x"), false);
+    assert.match(at[three].requests[0], /^GET \/stream/); // a failover after a timeout would start with a ping
+  });
+
   test("clients that are created for a single request share their HTTP connections", async (t) => {
     const { url, at, token } = await serveAt(t, [one]);
     resolve(t, [one]);
