@@ -16,7 +16,7 @@ import (
 // TestRules runs the scripts in testdata/rules, one file for each rule. They
 // contain commands, each with its complete outcome, and explain the rules.
 //
-//	lock UID KEY[:MODE] … [wait] [exp=MS] [note=TEXT]   MODE is s, or s3 with a limit of 3
+//	lock UID KEY[:MODE] … [wait] [exp=MS] [note=TEXT]   MODE is s, s3 with a limit of 3, or s3w2 with a weight of 2
 //	     … holds=N uid-holds=N uid-waiters=N key-waiters=N
 //	     … within=(UID, …)          inside holds of these owners
 //	unlock UID KEY@VERSION …
@@ -139,7 +139,7 @@ func (s *script) run(d *datadriven.TestData) string {
 	case "events":
 		var b strings.Builder
 		for _, e := range s.events {
-			fmt.Fprintf(&b, "%s %s %s %s\n", e.Type, e.UID, e.Key, strings.TrimSpace(fmt.Sprintf("%s %s", facts(e.Mode, e.Limit, e.Version, e.Exp, e.Note), e.Reason)))
+			fmt.Fprintf(&b, "%s %s %s %s\n", e.Type, e.UID, e.Key, strings.TrimSpace(fmt.Sprintf("%s %s", facts(e.Mode, e.Limit, e.Weight, e.Version, e.Exp, e.Note), e.Reason)))
 		}
 		return b.String()
 	}
@@ -160,6 +160,10 @@ func (s *script) ask(word string) holdfast.Ask {
 	ask := holdfast.Ask{Key: key}
 	if limit, shared := strings.CutPrefix(mode, "s"); shared {
 		ask.Mode = holdfast.Shared
+		limit, weight, weighted := strings.Cut(limit, "w")
+		if weighted {
+			ask.Weight = int32(s.number(weight))
+		}
 		if limit != "" {
 			ask.Limit = int(s.number(limit))
 		}
@@ -197,6 +201,8 @@ func (s *script) apply(cmd *Command) string {
 		}
 	case out.Status == Limited:
 		fmt.Fprintf(&b, "over the limit of %s\n", out.OverLimit)
+	case out.Status == ChangedWeight:
+		fmt.Fprintf(&b, "invalid: %s\n", out.OverLimit)
 	case cmd.Op == Extend:
 		fmt.Fprintf(&b, "extended%s, lost%s\n", list(out.Tokens), list(out.Lost))
 	case cmd.Op == Force, cmd.Forced:
@@ -215,7 +221,7 @@ func (s *script) apply(cmd *Command) string {
 		if blocker.Waiting {
 			how = "waits for"
 		}
-		fmt.Fprintf(&b, "  %s %s %s %s\n", blocker.UID, how, blocker.Key, facts(blocker.Mode, 0, blocker.Version, 0, blocker.Note))
+		fmt.Fprintf(&b, "  %s %s %s %s\n", blocker.UID, how, blocker.Key, facts(blocker.Mode, 0, blocker.Weight, blocker.Version, 0, blocker.Note))
 	}
 	if out.WantedLevel != 0 {
 		fmt.Fprintf(&b, "wants level %d\n", out.WantedLevel)
@@ -237,10 +243,13 @@ func list(tokens []holdfast.Token) string {
 	return b.String()
 }
 
-func facts(mode holdfast.Mode, limit int, version uint64, exp time.Duration, note string) string {
+func facts(mode holdfast.Mode, limit int, weight int32, version uint64, exp time.Duration, note string) string {
 	s := mode.String()
 	if limit > 0 {
 		s += fmt.Sprintf(" limit %d", limit)
+	}
+	if weight > 0 {
+		s += fmt.Sprintf(" weight %d", weight)
 	}
 	if version > 0 {
 		s += fmt.Sprintf(" @%d", version)
@@ -259,10 +268,10 @@ func show(page []KeyState, more bool) string {
 	for _, state := range page {
 		fmt.Fprintf(&b, "%s\n", state.Key)
 		for _, h := range state.Holds {
-			fmt.Fprintf(&b, "  held by %s %s\n", h.UID, facts(h.Mode, h.Limit, h.Version, h.Exp, h.Note))
+			fmt.Fprintf(&b, "  held by %s %s\n", h.UID, facts(h.Mode, h.Limit, h.Weight, h.Version, h.Exp, h.Note))
 		}
 		for _, w := range state.Waiters {
-			fmt.Fprintf(&b, "  position %d: %s %s\n", w.Position, w.UID, facts(w.Mode, w.Limit, 0, 0, w.Note))
+			fmt.Fprintf(&b, "  position %d: %s %s\n", w.Position, w.UID, facts(w.Mode, w.Limit, w.Weight, 0, 0, w.Note))
 		}
 	}
 	if more {
