@@ -2,10 +2,13 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
 	"holdfast"
 	"holdfast/internal/locks/engine"
+	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
 	"holdfast/internal/stores/raftstore/peers"
 )
@@ -48,6 +51,7 @@ func (s *Store) failIfPeerTooOld(node string, r peers.Response) {
 
 // raiseLevel proposes a RaiseLevel command. It fails unless every member supports the new level.
 func (s *Store) raiseLevel(ctx context.Context, cmd table.Command) (engine.Result, error) {
+	lastCheck := s.members.failedLevelCheck.Load()
 	// Holding the membership mutex keeps new nodes from joining in the meantime. It also makes
 	// concurrent calls of raiseLevel run one at a time.
 	free := s.members.lock()
@@ -59,11 +63,17 @@ func (s *Store) raiseLevel(ctx context.Context, cmd table.Command) (engine.Resul
 		return engine.Result{}, nil
 	}
 	if s.peers != nil && cmd.Level > s.minClusterLevel() {
-		members := s.members.servers()
-		for i, r := range s.members.queryStates(ctx, members) {
-			if r == nil || r.Level < cmd.Level {
-				return engine.Result{}, holdfast.Unavailable(nil, "node %s is unreachable or runs an earlier version", members[i].ID)
+		// A check takes a second if a member does not respond. The calls that have waited for a check
+		// share its failure. Otherwise they would delay each other, and the removal of that member.
+		failed := s.members.failedLevelCheck.Load()
+		if failed == lastCheck || failed.level != cmd.Level {
+			failed = s.checkMembers(ctx, cmd.Level)
+			if failed != nil && ctx.Err() == nil {
+				s.members.failedLevelCheck.Store(failed)
 			}
+		}
+		if failed != nil {
+			return engine.Result{}, failed.err()
 		}
 	}
 	r, err := s.propose(ctx, cmd)
@@ -71,4 +81,44 @@ func (s *Store) raiseLevel(ctx context.Context, cmd table.Command) (engine.Resul
 		s.options.Logger.Info("earlier versions of holdfast cannot read the state from now on", "table_level", cmd.Level)
 	}
 	return r, err
+}
+
+// levelObstacle is the reason why a feature level cannot be raised.
+type levelObstacle struct {
+	level  table.Level
+	reason string // names the member
+}
+
+// checkMembers asks every member whether it supports a level. It returns nil if all of them do.
+func (s *Store) checkMembers(ctx context.Context, level table.Level) *levelObstacle {
+	members := s.members.servers()
+	for i, r := range s.members.queryStates(ctx, members) {
+		switch {
+		case r == nil:
+			return &levelObstacle{level, fmt.Sprintf("node %s is unreachable", members[i].ID)}
+		case r.Level < level:
+			return &levelObstacle{level, fmt.Sprintf("node %s runs an earlier version", members[i].ID)}
+		}
+	}
+	return nil
+}
+
+// err returns the error for the request that needs the level.
+func (o *levelObstacle) err() error {
+	if o.level == table.Level5 {
+		return storeapi.WeightsUnavailable("every node to be reachable and", o.reason)
+	}
+	return holdfast.Unavailable(nil, "%s", o.reason)
+}
+
+// explainUnknownWeight replaces the error with which a leader up to 1.3 rejects a weight. This node
+// has validated the request, so it is not invalid, and succeeds after the leader's upgrade. All other
+// errors are returned unchanged.
+func explainUnknownWeight(leader string, err error) error {
+	e, ok := errors.AsType[*holdfast.Error](err)
+	if !ok || e.Code != holdfast.CodeInvalid || !strings.HasSuffix(e.Message, `unknown field "weight"`) {
+		return err
+	}
+	obstacle := levelObstacle{table.Level5, fmt.Sprintf("node %s runs an earlier version", leader)}
+	return obstacle.err()
 }

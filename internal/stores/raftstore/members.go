@@ -35,6 +35,8 @@ type membership struct {
 	changing chan struct{}  // mutex for membership changes; see lock
 	health   peerHealth
 
+	failedLevelCheck atomic.Pointer[levelObstacle] // the latest one; see Store.raiseLevel
+
 	otherClusterOnce sync.Once // makes handleOtherCluster fail the store only once
 }
 
