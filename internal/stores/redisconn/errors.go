@@ -19,6 +19,7 @@ var ErrNotReached = errors.New("the Redis server has not been reached yet")
 var rejections = []string{
 	"WRONGPASS", "NOAUTH", "AUTH", "NOPERM", "DB index", "SELECT is not allowed in cluster mode", "READONLY", "OOM", "MISCONF", "NOREPLICAS",
 	"LOADING", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "MOVED", "BUSY",
+	"NEWLEVEL", // from the scripts of package redisstore
 }
 
 // explanations maps the codes of some Redis errors to better messages. The original text of these

@@ -149,8 +149,8 @@ func (s *Store) exec(caller, ctx context.Context, client rueidis.Client, script 
 // confirmTerm asks Redis whether the process of t is still the primary.
 func (s *Store) confirmTerm(ctx context.Context, client rueidis.CoreClient, t *term) (isCurrent bool, err error) {
 	sent := time.Now()
-	reply, err := client.Do(ctx, client.B().Evalsha().Sha1(t.name).Numkeys(int64(len(s.keys))).Key(s.keys...).Arg(t.name).Build()).ToArray()
-	if isUnknownScript(err) {
+	reply, err := client.Do(ctx, client.B().Evalsha().Sha1(t.name).Numkeys(int64(len(s.keys))).Key(s.keys...).Arg(t.name, levelArgument).Build()).ToArray()
+	if isUnknownScript(err) || isObsoleteLease(err) {
 		return false, nil
 	}
 	if err != nil {

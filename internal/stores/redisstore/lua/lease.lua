@@ -1,4 +1,4 @@
--- lease SHA [REPLACED ESTIMATE]: advances the lease clock. The answer is the SHA of the script
+-- lease SHA [REPLACED ESTIMATE] ["level N"]: advances the lease clock. The answer is the SHA of the script
 -- that is in charge of the clock and the time in µs. If that is another script, this one has
 -- changed nothing, and the answer has 0 and TIME in place of the time.
 --
@@ -16,9 +16,14 @@
 -- until these have ended; then the clock is TIME again. It is never ahead of TIME, or such
 -- servers would grant holds that have expired.
 --
--- Servers of other versions run this script by its SHA, so arguments and answer stay.
+-- Servers of other versions run this script by its SHA, so arguments and answer stay. N is the highest
+-- feature level that the caller supports; servers up to 1.3 omit it. The script rejects a caller
+-- below the level of the data, which keeps that server from running any other script.
 
-local state = call('GET', P .. 'lease') or ''
+local level = tonumber(call('GET', P .. 'level') or 0)
+if level > tonumber(ARGV[#ARGV]:match('^level (%d+)$') or 0) then return redis.error_reply(ABOVE_LEVEL) end
+
+local state = call('GET', leaseKey(level)) or ''
 local time, behind, latest, sha = state:match('^(%d+) (%d+) (%d+) (%x+)$')
 time, behind, latest, sha = tonumber(time or 0), tonumber(behind), tonumber(latest), sha or ''
 
@@ -44,5 +49,5 @@ end
 if behind == 0 then latest = 0 end
 -- A Redis that is full accepts what follows a write that frees memory.
 call('DEL', P .. 'probe')
-call('SET', P .. 'lease', string.format('%.0f %.0f %.0f %s', now - behind, behind, latest, sha))
+call('SET', leaseKey(level), string.format('%.0f %.0f %.0f %s', now - behind, behind, latest, sha))
 return {sha, now - behind}

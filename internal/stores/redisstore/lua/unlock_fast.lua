@@ -7,7 +7,8 @@ local uid = ARGV[1]
 
 if #ARGV <= 4 then
   local at = P .. 'k:' .. ARGV[2]
-  local got = call('MGET', at, P .. 'watched', P .. 'last')
+  local got = call('MGET', at, P .. 'watched', P .. 'last', P .. 'level')
+  if got[4] and tonumber(got[4]) > LEVEL then return redis.error_reply(ABOVE_LEVEL) end
   local state = got[1]
   if not state then
     requirePrimary()

@@ -9,7 +9,7 @@
 call('DEL', P .. 'probe') -- as in extend.lua
 local name, server = ARGV[1], ARGV[2]
 local grace = tonumber(ARGV[3])
-if (call('GET', P .. 'lease') or ''):sub(-#name) ~= name then return {'other'} end
+if (call('GET', leaseKey(level)) or ''):sub(-#name) ~= name then return {'other'} end
 local current, before = unpack(call('HMGET', P .. 'term', 'name', 'before'))
 if current ~= name then return {'other'} end
 call('HSET', P .. 'term', 'began', string.format('%.0f', now)) -- the other servers keep waiting
