@@ -30,6 +30,7 @@ PROGRAMS = examples_of(
     SOURCE / "README.md",
     DOCS / "../README.md",
     DOCS / "python.md",
+    DOCS / "python-reference.md",
     DOCS / "leader-election.md",
     DOCS / "semaphores.md",
     DOCS / "read-write-locks.md",
