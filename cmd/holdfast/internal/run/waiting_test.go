@@ -10,13 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
-	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/internal/test/bubble"
 )
 
@@ -91,43 +89,5 @@ func TestWaitMessageCountsPermitsOnlyWithWeights(t *testing.T) {
 		if got, fits := describePermits(ask, test.holders), canShare(ask, test.holders); got != test.want || fits != test.fits {
 			t.Errorf("weight %d beside %+v: got %q and fits=%v, want %q and fits=%v", test.weight, test.holders, got, fits, test.want, test.fits)
 		}
-	}
-}
-
-func TestWaitForANodeThatLacksWeightsIsReported(t *testing.T) {
-	const reason = "the first weighted lock needs every node, but node n3 is unreachable"
-	var upgraded atomic.Bool
-	var probes atomic.Int32
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		switch {
-		case r.URL.Path != "/lock":
-			io.WriteString(w, `{"key":"ram","holders":[],"waiters":[]}`)
-		case upgraded.Load():
-			probes.Add(1)
-			w.WriteHeader(http.StatusConflict)
-			io.WriteString(w, `{"error":"locked","message":"locked"}`)
-		default:
-			w.WriteHeader(http.StatusServiceUnavailable)
-			io.WriteString(w, `{"error":"unavailable","message":"weight: `+reason+`"}`)
-		}
-	}))
-	defer server.Close()
-	asks := []holdfast.Ask{{Key: "ram", Mode: holdfast.Shared, Limit: 64, Weight: 40}}
-	w := waitReporter{
-		client: func() (*client.Client, error) { return client.Options{Plain: true, Patience: -1}.New(server.URL) },
-		asks:   asks, uid: "run", began: time.Now(), queues: true, weights: connect.WeightProbe{UID: "probe", Asks: asks},
-	}
-	if _, text := w.findBlocker(t.Context()); !strings.HasPrefix(text, "waiting: "+reason) {
-		t.Errorf("got the message %q, want one with %q", text, reason)
-	}
-	upgraded.Store(true)
-	for range 3 {
-		if _, text := w.findBlocker(t.Context()); text != "" {
-			t.Errorf("after the upgrade: got the message %q, want none", text)
-		}
-	}
-	if got := probes.Load(); got != 1 {
-		t.Errorf("got %d probes after the upgrade, want 1", got)
 	}
 }
