@@ -67,6 +67,10 @@ func ErrorNote(errorType, note string) string {
 // SkippedNote returns the note of a run that found its job already done.
 func SkippedNote(note string) string { return withNote(skipped, note) }
 
+// SupersededNote returns the note of a scheduled run that acquired its lock too late to start. It
+// is a [SkippedNote], because older servers know no other outcome for a run that does nothing.
+func SupersededNote(note string) string { return SkippedNote(withNote("superseded", note)) }
+
 // DismissalNote returns the note of a lock that dismisses the earlier failures of its key. The
 // lock's uid must not be a [RunUID], or servers up to ef49bd9a would take the lock for a run.
 func DismissalNote(note string) string { return withNote(dismissed, note) }
