@@ -39,6 +39,6 @@ func TestWeightsAreShown(t *testing.T) {
 	p.save("weights.png")
 
 	p.js(`location.hash = "view=history"`)
-	p.want(`[...document.querySelectorAll("#past .remarks")].map((e) => e.textContent).filter((text) => text.includes("weight")).sort().join()`,
-		`"shared · weight 40,weight 24"`)
+	p.wantText(`[...document.querySelectorAll("#past .remarks")].map((e) => e.textContent).filter((text) => text.includes("weight")).sort().join()`,
+		"shared · weight 40,weight 24,weight 30")
 }
