@@ -8,7 +8,8 @@ import os
 import subprocess
 import tempfile
 from collections.abc import Iterable
-from pathlib import Path
+
+_HOSTS_SIZE = 1024  # in bytes; more than any scenario needs
 
 _UNSHARE = ["unshare", "--map-root-user", "--net", "--mount"]
 _ENTER = """
@@ -42,4 +43,6 @@ def run(command: list[str]) -> str:
 def set_addresses(name: str, addresses: Iterable[str]) -> None:
     """Sets the addresses of a name in the caller's private network."""
     lines = [f"{address} {name}\n" for address in addresses]
-    Path(os.environ["SCENARIO_HOSTS"]).write_text("".join(lines))
+    # Overwrite the file in one step, so that no lookup finds it empty.
+    with open(os.environ["SCENARIO_HOSTS"], "r+") as hosts:
+        hosts.write("".join(lines).ljust(_HOSTS_SIZE, "\n"))

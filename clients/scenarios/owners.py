@@ -45,7 +45,10 @@ class Driver:
         self.process.stdin.write(line + "\n")
 
     def expect(self, name, word):
-        got = self.of(name).get(timeout=TIMEOUT)
+        try:
+            got = self.of(name).get(timeout=TIMEOUT)
+        except queue.Empty:
+            raise AssertionError(f"no report within {TIMEOUT} s") from None
         if got != word:
             raise AssertionError(f"{name} is {got}, not {word}")
 

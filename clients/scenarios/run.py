@@ -73,6 +73,12 @@ The runner executes the remaining steps itself:
     name ADDRESS…   sets the addresses of the host name of the `named` setup
     proxy move ADDRESS
                     closes all connections, and listens only at this address
+    node replace N…
+                    closes the nodes' connections, and starts the nodes at new
+                    addresses. The former addresses drop all packets. The host
+                    name follows 5 s later, as it does behind a DNS cache.
+    node resolved   waits until the host name has the current addresses
+    node silence N  makes the node drop all packets, and close no connection
     balancer hang   makes all new connections hang
     balancer silence N
                     makes the open connections go silent, and new ones too
@@ -99,6 +105,9 @@ The first line of a scenario may select a setup:
     named HOST      the driver, `run` and the runner's own synchronous client
                     reach the proxy by this host name. The scenario runs with
                     and without TLS, each time in a private network.
+    nodes           the driver gets a host name with the addresses of nodes 1,
+                    2 and 3, in a private network. Nodes 2 and 3 are down until
+                    they are replaced, so the driver starts on node 1.
 """
 
 import argparse
@@ -121,7 +130,7 @@ sys.path[:0] = [str(HERE.parent / "python")]
 AT_ONCE = 4
 
 # The setups that run in a private network.
-PRIVATE = ("named",)
+PRIVATE = "named", "nodes"
 
 Scenarios = dict[str, list[str]]  # the lines of each scenario, by name
 

@@ -17,6 +17,7 @@ from http.client import HTTPConnection
 import network
 from balancer import Balancer
 from holdfast_lock import Client
+from nodes import Nodes
 from owners import TIMEOUT, Command, Driver
 from result import Result
 from tests.harness import BINARY, Proxy, Server, eventually
@@ -42,14 +43,16 @@ COMMANDS = {
 DISK = ["--data-dir", "data"]
 ONE_STREAM = ["--max-streams-per-address", "1"]
 BUSY = ["--max-under-way", "4", "--keep-places", "1ms"]
+# A server that listens only on loopback rejects other host names.
+ANY_NAME = ["-H", "0.0.0.0", "--insecure"]
 SETUPS = {
     "disk": DISK,
     "tls": DISK,
     "balanced": ["-N"],
     "http": ["-N", *ONE_STREAM],
     "busy": [*DISK, *ONE_STREAM, *BUSY],
-    # A server that listens only on loopback rejects other host names.
-    "named": ["-N", "-H", "0.0.0.0", "--insecure"],
+    "named": ["-N", *ANY_NAME],
+    "nodes": ["-N", *ANY_NAME],
 }
 
 # The response of a node that is starting.
@@ -85,6 +88,10 @@ class Scenario:
         self.run_env = {}  # overrides the settings of `holdfast run`
         if setup == "named":
             env = self.run_env = self.prepare_name(*options)
+        if setup == "nodes":
+            self.nodes = Nodes(self.server.port)
+            self.locks = Client(f"http://127.0.0.1:{self.server.port}")
+            env = {"HOLDFAST_SERVER": self.nodes.url}
         if setup == "balanced":
             self.balancer = Balancer(self.server.port, int(options[0]))
             self.connections.append(self.balancer)
@@ -198,7 +205,9 @@ class Scenario:
 
     def extended(self, key):
         def left():
-            return self.locks.get(key).holders[0].exp
+            holders = self.locks.get(key).holders
+            assert holders, "the lock has ended"
+            return holders[0].exp
 
         last = [left()]
 
@@ -249,6 +258,9 @@ class Scenario:
 
     def do_name(self, *addresses):
         network.set_addresses(self.host, addresses)
+
+    def do_node(self, verb: str, *numbers: str) -> None:
+        getattr(self.nodes, verb)(*numbers)
 
     def do_balancer(self, verb, *arguments):
         getattr(self.balancer, verb)(*arguments)
