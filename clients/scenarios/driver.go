@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -39,7 +38,7 @@ func main() {
 			continue
 		}
 		if verb == "lock" || verb == "upgrade" {
-			go works[name].requestInside(locks, verb, words[2])
+			go works[name].requestInside(locks, verb, keysOf(words[2], words[3:]))
 			continue
 		}
 		if verb != "hold" && verb != "once" {
@@ -51,15 +50,28 @@ func main() {
 		w.giveUp = cancel
 		works[name] = w
 		if verb == "hold" {
-			keys := holdfast.Keys(words[2])
-			if slices.Contains(words[3:], "mode=shared") {
-				keys[0].Mode = holdfast.Shared
-			}
-			go w.hold(ctx, locks, keys, w.options(words[3:], works))
+			go w.hold(ctx, locks, keysOf(words[2], words[3:]), w.options(words[3:], works))
 		} else {
 			go w.once(ctx, locks, words[2], milliseconds(words[3]), w.options(words[4:], works))
 		}
 	}
+}
+
+// keysOf returns the request for key with the arguments mode=, limit= and weight=.
+func keysOf(key string, words []string) []holdfast.Ask {
+	ask := holdfast.Ask{Key: key}
+	for _, word := range words {
+		name, value, _ := strings.Cut(word, "=")
+		switch {
+		case word == "mode=shared":
+			ask.Mode = holdfast.Shared
+		case name == "limit":
+			ask.Limit = number(value)
+		case name == "weight":
+			ask.Weight = int32(number(value))
+		}
+	}
+	return []holdfast.Ask{ask}
 }
 
 // options converts the arguments exp=, wait= and within= to client options.
@@ -81,13 +93,15 @@ func (w *work) options(words []string, works map[string]*work) []client.Option {
 	return options
 }
 
-func milliseconds(text string) time.Duration {
-	ms, err := strconv.Atoi(text)
+func number(text string) int {
+	n, err := strconv.Atoi(text)
 	if err != nil {
 		log.Fatal(err)
 	}
-	return time.Duration(ms) * time.Millisecond
+	return n
 }
+
+func milliseconds(text string) time.Duration { return time.Duration(number(text)) * time.Millisecond }
 
 func (w *work) say(word string) { fmt.Println(w.name, word) }
 
@@ -115,15 +129,15 @@ func (w *work) hold(ctx context.Context, locks *client.Client, keys []holdfast.A
 }
 
 // requestInside runs the command "lock" or "upgrade" inside the work of w's hold.
-func (w *work) requestInside(locks *client.Client, verb, key string) {
+func (w *work) requestInside(locks *client.Client, verb string, keys []holdfast.Ask) {
 	held := <-w.held
 	w.held <- held
-	uid, keys := "inside-"+w.name, holdfast.Keys(key)
+	uid := "inside-" + w.name
 	var err error
 	if verb == "lock" {
 		_, err = locks.Lock(held.Context(), holdfast.LockRequest{UID: uid, Keys: keys, Wait: 10 * time.Minute})
 	} else {
-		err = upgrade(held.Context(), locks, uid, key)
+		err = upgrade(held.Context(), locks, uid, keys[0].Key)
 	}
 	if err != nil {
 		w.sayRejected(err)

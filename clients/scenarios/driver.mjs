@@ -11,16 +11,23 @@ const holdfast = Holdfast.fromEnv(process.argv[2] === "http" ? { fetch } : {});
 const works = new Map(); // by the name of the owner
 const say = (name, word) => console.log(name, word);
 
+const optionsIn = (words) => Object.fromEntries(words.map((word) => word.split("=")));
+
+/** Returns the request for a key with the arguments mode=, limit= and weight=. */
+function keysOf(key, words) {
+  const { mode, limit, weight } = optionsIn(words);
+  return [{ key, mode, limit: limit && Number(limit), weight: weight && Number(weight) }];
+}
+
 /** Notes what an owner does, and returns it with the options of its request. */
 function begin(name, words) {
   const work = { stop: new AbortController() };
   works.set(name, work);
-  const { exp = "10000", wait, within, mode } = Object.fromEntries(words.map((word) => word.split("=")));
+  const { exp = "10000", wait, within } = optionsIn(words);
   const options = {
     exp: Number(exp),
     ...(wait && { wait: Number(wait) }),
     ...(within && { within: [works.get(within).hold.uid] }),
-    ...(mode && { mode }),
     signal: work.stop.signal,
   };
   return { work, options };
@@ -31,7 +38,7 @@ const refusal = (error) => (error instanceof HoldfastError ? error.code : "gave-
 async function hold(name, key, words) {
   const { work, options } = begin(name, words);
   try {
-    work.hold = await holdfast.hold(key, options);
+    work.hold = await holdfast.hold(keysOf(key, words), options);
   } catch (error) {
     say(name, refusal(error));
     return;
@@ -43,10 +50,10 @@ async function hold(name, key, words) {
 }
 
 /** Runs the command `lock` or `upgrade` inside the work of a hold. */
-async function requestInside(name, verb, key, { signal }) {
+async function requestInside(name, verb, key, words, { signal }) {
   try {
     if (verb === "lock") {
-      await holdfast.lock(key, { wait: 600_000, signal });
+      await holdfast.lock(keysOf(key, words), { wait: 600_000, signal });
     } else {
       const options = { uid: `inside-${name}`, signal };
       const reader = await holdfast.hold(key, { ...options, mode: "shared" });
@@ -118,7 +125,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   const work = works.get(name);
   if (verb === "hold") void hold(name, key, words);
   if (verb === "once") void once(name, key, words[0], words.slice(1));
-  if (verb === "lock" || verb === "upgrade") void requestInside(name, verb, key, work.hold);
+  if (verb === "lock" || verb === "upgrade") void requestInside(name, verb, key, words, work.hold);
   if (verb === "finish") work.finish();
   if (verb === "finish-late") work.finishLate();
   if (verb === "text") void sendText(name, key, words[0]);

@@ -10,12 +10,13 @@ each result as a line on standard output. NAME is the name of an owner. A
 command that waits must not delay the next command. By default, the TTL (exp)
 is 10 s, and the wait has no limit.
 
-    NAME hold KEY [exp=MS] [wait=MS] [within=NAME] [mode=shared]
+    NAME hold KEY [exp=MS] [wait=MS] [within=NAME] [SHARING]
                     acquires a lock; reports NAME held, or an error code
     NAME give-up    cancels a waiting request or a job; reports NAME gave-up
     NAME check      reports NAME holds, or NAME lost
     NAME unlock     reports NAME unlocked, or NAME lost
-    NAME lock KEY   waits for KEY inside NAME's work, with the call that does
+    NAME lock KEY [SHARING]
+                    waits for KEY inside NAME's work, with the call that does
                     not renew; reports NAME granted, or an error code
     NAME upgrade KEY
                     acquires a shared lock inside NAME's work, upgrades it and
@@ -34,6 +35,9 @@ is 10 s, and the wait has no limit.
     NAME book       sells a seat to the owner in a fenced transaction; reports
                     NAME booked, NAME taken if another owner has the seat, or
                     NAME stale if the database has seen a newer fencing token
+
+SHARING stands for the options of the key: [mode=shared] [limit=N] [weight=N].
+If the library itself rejects an argument, the error code is `invalid`.
 
 A driver also reports NAME lost as soon as a hold is lost, which cancels a
 running job. The seat is the only row of the table `seat` in the SQLite
@@ -55,6 +59,8 @@ The runner executes the remaining steps itself:
     NAME WORD       waits until the driver has reported WORD for NAME
     NAME extended   waits until the owner's hold has been renewed
     waiters KEY N   waits until the key has N waiters
+    weights KEY N…  waits until the key's holders have exactly these weights,
+                    in any order
     free KEY        waits until the key has neither holders nor waiters, which
                     must happen before their TTL runs out
     force KEY       force-releases the key

@@ -223,6 +223,13 @@ class Scenario:
 
         self.wait_until(reached)
 
+    def do_weights(self, key: str, *weights: str) -> None:
+        def reached() -> bool:
+            held = [holder.weight for holder in self.locks.get(key).holders]
+            return sorted(held) == sorted(map(int, weights))
+
+        self.wait_until(reached)
+
     def do_free(self, key):
         def empty():
             state = self.locks.get(key)
