@@ -2,6 +2,7 @@ package verify
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -58,6 +59,47 @@ func TestHistory(t *testing.T) {
 		r := p.Report()
 		if got := fmt.Sprint(summary(r)); got != test.want || r.Events != len(test.holds) {
 			t.Errorf("%s: got %s of %d holds, want %s", name, got, r.Events, test.want)
+		}
+	}
+}
+
+func TestHistoryCountsPermits(t *testing.T) {
+	// shared returns a hold of the given weight that existed from version until newest.
+	shared := func(uid string, weight int32, version, newest uint64) holdfast.PastHold {
+		return holdfast.PastHold{
+			Key: "k", UID: uid, Mode: holdfast.Shared, Limit: 64, Weight: weight, Version: version, Newest: newest, End: holdfast.EndUnlocked,
+		}
+	}
+	upgrade := holdfast.PastHold{Key: "k", UID: "a", Version: 6, Newest: 6, End: holdfast.EndUndelivered}
+	for name, test := range map[string]struct {
+		holds []holdfast.PastHold // most recently ended first
+		want  []string
+	}{
+		"weights that add up to the limit": {
+			holds: []holdfast.PastHold{shared("c", 0, 7, 7), shared("b", 23, 6, 7), shared("a", 40, 5, 7)},
+		},
+		"one permit too many": {
+			holds: []holdfast.PastHold{shared("c", 0, 7, 7), shared("b", 24, 6, 7), shared("a", 40, 5, 7)},
+			want:  []string{`"c" was granted version 7 for 1 of 64 permits, while other owners held 64`},
+		},
+		"heavy owners, one after the other": {
+			holds: []holdfast.PastHold{shared("b", 40, 6, 6), shared("a", 40, 5, 5)},
+		},
+		"heavy owners at the same time": {
+			holds: []holdfast.PastHold{shared("b", 40, 6, 6), shared("a", 40, 5, 6)},
+			want:  []string{`"b" was granted version 6 for 40 of 64 permits, while other owners held 40`},
+		},
+		"an owner whose upgrade was revoked counts once": {
+			holds: []holdfast.PastHold{shared("c", 0, 8, 8), shared("b", 24, 7, 8), shared("a", 40, 5, 8), upgrade, shared("a", 40, 5, 6)},
+			want:  []string{`"c" was granted version 8 for 1 of 64 permits, while other owners held 64`},
+		},
+	} {
+		var got []string
+		for _, f := range reportOf([]holdfast.History{{Holds: test.holds}}).Findings {
+			got = append(got, f.Message)
+		}
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: got the findings %q, want %q", name, got, test.want)
 		}
 	}
 }

@@ -26,6 +26,7 @@ type service struct {
 	tokens  map[holdfast.Token]string
 	waiting []uint64 // queue positions
 	clients int
+	weights bool // shared requests may take several permits
 	steady  bool // one leader, whose clock is never set: then the order of the queues is checked, too
 }
 
@@ -69,6 +70,9 @@ func (s *service) step() {
 		ask := []holdfast.Ask{{Key: string(rune('r' + r.IntN(3)))}}
 		if r.IntN(3) == 0 {
 			ask[0].Mode, ask[0].Limit = holdfast.Shared, r.IntN(3)
+		}
+		if s.weights && r.IntN(2) == 0 {
+			ask[0].Mode, ask[0].Limit, ask[0].Weight = holdfast.Shared, 5+r.IntN(3), []int32{0, 2, 3, 5}[r.IntN(4)]
 		}
 		if r.IntN(5) == 0 {
 			ask = append(ask, holdfast.Ask{Key: "z"})
@@ -131,7 +135,10 @@ func TestRandomHistories(t *testing.T) {
 	for seed := range uint64(needs.Cases(1000, 5000)) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		s := newService(random)
-		s.steady = seed%2 == 0
+		s.steady, s.weights = seed%2 == 0, seed%3 == 0
+		if s.weights {
+			s.apply(table.Command{Op: table.RaiseLevel, Level: table.Level5})
+		}
 		for range 200 + random.IntN(300) {
 			s.step()
 		}

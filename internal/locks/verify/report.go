@@ -12,7 +12,7 @@ import (
 type Rule string
 
 const (
-	SecondOwner Rule = "second_owner" // conflicting owners held a key, or too many shared it
+	SecondOwner Rule = "second_owner" // conflicting owners held a key, or took too many permits
 	VersionFell Rule = "version_fell" // a version decreased, or was given to two owners
 	Overtaken   Rule = "overtaken"    // a request was granted before an earlier waiter
 )

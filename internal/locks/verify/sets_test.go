@@ -28,13 +28,20 @@ func TestHoldSetMatchesAPlainList(t *testing.T) {
 			if got := set.others(uid); got != len(others) {
 				t.Fatalf("seed %d, step %d: got %d other owners, want %d", seed, step, got, len(others))
 			}
+			permits := 0
+			for _, h := range others {
+				permits += Permits(h.weight)
+			}
+			if got := set.permitsOfOthers(uid); got != permits {
+				t.Fatalf("seed %d, step %d: got %d permits of other owners, want %d", seed, step, got, permits)
+			}
 			got, want := set.excluding(uid, mode), slices.IndexFunc(others, func(h hold) bool { return Excludes(h.mode, mode) })
 			if (got == nil) != (want < 0) || got != nil && got.version != others[want].version {
 				t.Fatalf("seed %d, step %d: got the excluding hold %+v, want index %d of %+v", seed, step, got, want, others)
 			}
 
 			own := slices.IndexFunc(list, func(h hold) bool { return h.uid == uid })
-			h := hold{uid: uid, version: step, mode: mode, disputed: random.IntN(10) == 0}
+			h := hold{uid: uid, version: step, mode: mode, weight: random.Int32N(5), disputed: random.IntN(10) == 0}
 			switch action := random.IntN(4); {
 			case action == 0:
 				set.remove(uid)
@@ -60,27 +67,39 @@ func TestOverlapMatchesAPlainSearch(t *testing.T) {
 		version := uint64(0)
 		for i := range holds {
 			version += random.Uint64N(3)
-			holds[i] = holdfast.PastHold{UID: fmt.Sprint(random.IntN(10)), Mode: randomMode(random), Version: version}
+			owner := random.Int32N(10)
+			holds[i] = holdfast.PastHold{UID: fmt.Sprint(owner), Mode: randomMode(random), Version: version}
+			if holds[i].Mode == holdfast.Shared {
+				holds[i].Weight = owner / 2
+			}
 			holds[i].Newest = uint64(max(0, int(version)+random.IntN(12)-3)) // some are zero or below the version
 		}
 		current := newOverlap(holds)
 		for i := range holds {
 			h := &holds[i]
 			var want *holdfast.PastHold
-			owners := map[string]bool{}
+			owners := map[string]int32{} // the weight of each other owner
 			for j := range holds[:i] {
 				other := &holds[j]
 				if other.UID == h.UID || other.Newest == 0 || other.Newest < h.Version {
 					continue
 				}
-				owners[other.UID] = true
+				owners[other.UID] = other.Weight
 				if want == nil && Excludes(other.Mode, h.Mode) {
 					want = other
 				}
 			}
 			current.advance(h.Version)
-			if got, others := current.excluding(h), current.others(h.UID); got != want || others != len(owners) {
-				t.Fatalf("seed %d, hold %d: got %+v and %d other owners, want %+v and %d", seed, i, got, others, want, len(owners))
+			if got := current.excluding(h); got != want {
+				t.Fatalf("seed %d, hold %d: got the excluding hold %+v, want %+v", seed, i, got, want)
+			}
+			permits := 0
+			for _, weight := range owners {
+				permits += Permits(weight)
+			}
+			// The checker counts permits only if no hold excludes h.
+			if got := current.permitsOfOthers(h.UID); want == nil && got != permits {
+				t.Fatalf("seed %d, hold %d: got %d permits of other owners, want %d", seed, i, got, permits)
 			}
 			current.add(h)
 		}

@@ -11,8 +11,8 @@ import (
 	"holdfast"
 )
 
-// script makes events of lines such as "granted k a 5 shared 2": type, key, uid, version, mode and limit. A line that
-// begins with "+" belongs to the command of the line before. "hole" leaves out IDs.
+// script makes events of lines such as "granted k a 5 shared 2": type, key, uid, version, mode and limit. A weight
+// is written as "*40". A line that begins with "+" belongs to the command of the line before. "hole" leaves out IDs.
 func script(t *testing.T, text string) (events []holdfast.Event) {
 	t.Helper()
 	id, at := uint64(100), time.Date(2026, 3, 1, 2, 0, 0, 0, time.UTC)
@@ -37,12 +37,14 @@ func script(t *testing.T, text string) (events []holdfast.Event) {
 		}
 		e.Key, e.UID = fields[1], fields[2]
 		for _, field := range fields[3:] {
-			n, err := strconv.Atoi(field)
+			n, err := strconv.Atoi(strings.TrimPrefix(field, "*"))
 			switch {
 			case field == "shared":
 				e.Mode = holdfast.Shared
 			case err != nil:
 				t.Fatalf("%q in %q", field, line)
+			case field[0] == '*':
+				e.Weight = int32(n)
 			case e.Mode == holdfast.Shared && (e.Version > 0 || e.Type == holdfast.EventWaiting):
 				e.Limit = n
 			default:
@@ -92,6 +94,44 @@ func TestStream(t *testing.T) {
 			granted k b 6 shared 2
 			granted k c 7 shared 2`,
 			want: []string{"second_owner"}},
+		{name: "weights that add up to the limit", events: `
+			granted k a 5 shared 64 *40
+			granted k b 6 shared 64 *23
+			granted k c 7 shared 64
+			released k a 5 shared 64 *40
+			granted k d 8 shared 64 *40`},
+		{name: "a weight that exceeds the free permits", events: `
+			granted k a 5 shared 64
+			granted k b 6 shared 64 *64`,
+			want: []string{"second_owner"}},
+		{name: "a grant after a heavy owner has taken all permits", events: `
+			granted k a 5 shared 64 *64
+			granted k b 6 shared 64`,
+			want: []string{"second_owner"}},
+		{name: "the weight of a hold from before the first event", events: `
+			extended k a 5 shared 64 *40
+			granted k b 6 shared 64 *25`,
+			want: []string{"second_owner"}},
+		{name: "the weight of a hold whose upgrade was revoked", events: `
+			granted k a 5 shared 64 *40
+			granted k a 6
+			granted k a 5 shared 64 *40
+			granted k b 7 shared 64 *25`,
+			want: []string{"second_owner"}},
+		{name: "a heavy waiter that an equally heavy request overtook", calm: true, events: `
+			granted k a 5 shared 64 *40
+			granted k x 6 shared 64
+			waiting k b shared 64 *40
+			waiting k c shared 64 *40
+			released k a 5 shared 64 *40
+			+ granted k c 7 shared 64 *40`,
+			want: []string{"overtaken"}},
+		{name: "a heavy waiter that a light, possibly nested request passed", calm: true, events: `
+			granted k a 5 shared 64 *40
+			waiting k b shared 64 *40
+			granted k c 6 shared 64 *8
+			released k c 6 shared 64 *8`,
+			want: []string{"passed"}},
 		{name: "an end that may have been lost", events: `
 			granted k a 5
 			hole
@@ -261,6 +301,17 @@ func TestFindingNamesTheOwners(t *testing.T) {
 	f := r.Findings[0]
 	if f.Key != "deploy" || f.Event != 101 || f.Time.IsZero() || !strings.Contains(f.Message, `"a" held version 5`) || !strings.Contains(f.Message, `"b" was granted version 6`) {
 		t.Errorf("%+v", f)
+	}
+}
+
+func TestFindingCountsPermits(t *testing.T) {
+	var stream StreamChecker
+	for _, e := range script(t, "granted ram a 5 shared 64 *24\ngranted ram b 6 shared 64 *8\ngranted ram c 7 shared 64 *40") {
+		stream.Add(e)
+	}
+	const want = `"c" was granted version 7 for 40 of 64 permits, while other owners held 32`
+	if got := stream.Report().Findings; len(got) != 1 || got[0].Message != want {
+		t.Errorf("got %+v, want one finding with the message %q", got, want)
 	}
 }
 
