@@ -179,7 +179,8 @@ func (c *fixture) holder(key, uid string) holdfast.Holder {
 }
 
 // heldBy expects key to have exactly the given holders, in that order. Each holder is written as
-// "a", "a shared" or "a shared 3". If none are given, the key must have no holders.
+// "a", "a shared", "a shared 3" or "a shared 40/64". If none are given, the key must have no
+// holders.
 func (c *fixture) heldBy(key string, want ...string) {
 	c.t.Helper()
 	equal(c, "holders of "+key, c.holders(key), want)
@@ -189,7 +190,7 @@ func (c *fixture) holders(key string) []string {
 	c.t.Helper()
 	var uids []string
 	for _, h := range c.get(key).Holders {
-		uids = append(uids, c.inMode(h.UID, h.Mode, h.Limit))
+		uids = append(uids, c.inMode(h.UID, h.Mode, h.Weight, h.Limit))
 	}
 	return uids
 }
@@ -205,7 +206,7 @@ func (c *fixture) waiters(key string) []string {
 	c.t.Helper()
 	var uids []string
 	for _, w := range c.get(key).Waiters {
-		uids = append(uids, c.inMode(w.UID, w.Mode, w.Limit))
+		uids = append(uids, c.inMode(w.UID, w.Mode, w.Weight, w.Limit))
 	}
 	return uids
 }

@@ -21,7 +21,8 @@ every service must see what the others have granted.
 Each file covers one rule or one method. It starts with the list of its cases, each named by the
 property that it checks. Cases call the service through a fixture, which also checks the responses;
 see fixture.go, call.go, rejection.go and watcher.go. By convention, owners are named "a", "b" and
-so on, and keys "x", "y" and so on. A request is written as "x", "x shared" or "x shared 3".
+so on, and keys "x", "y" and so on. A request is written as "x", "x shared" or "x shared 3", and a
+request for 40 of 64 permits as "x shared 40/64".
 
 	c.lock("a", "x")               // granted immediately
 	c.rejected("b", "x").by("x a") // rejected, with a as the blocker

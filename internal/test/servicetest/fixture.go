@@ -211,7 +211,8 @@ func (c *fixture) within(uids ...string) *fixture {
 	return &next
 }
 
-// lockRequest builds a request by uid from asks of the form "x", "x shared" or "x shared 3".
+// lockRequest builds a request by uid from asks of the form "x", "x shared", "x shared 3" or
+// "x shared 40/64". The last form takes 40 of 64 permits.
 func (c *fixture) lockRequest(uid string, asks []string) holdfast.LockRequest {
 	req := c.request
 	req.UID = c.name(uid)
@@ -225,24 +226,31 @@ func (c *fixture) lockRequest(uid string, asks []string) holdfast.LockRequest {
 			a.Mode = holdfast.Shared
 		}
 		if len(words) > 2 {
-			limit, err := strconv.Atoi(words[2])
+			var err error
+			if strings.Contains(words[2], "/") {
+				_, err = fmt.Sscanf(words[2], "%d/%d", &a.Weight, &a.Limit)
+			} else {
+				a.Limit, err = strconv.Atoi(words[2])
+			}
 			if err != nil {
 				panic("servicetest: malformed ask: " + ask)
 			}
-			a.Limit = limit
 		}
 		req.Keys = append(req.Keys, a)
 	}
 	return req
 }
 
-// inMode formats a name, mode and limit in the notation of lockRequest.
-func (c *fixture) inMode(name string, mode holdfast.Mode, limit int) string {
+// inMode formats a name, mode, weight and limit in the notation of lockRequest.
+func (c *fixture) inMode(name string, mode holdfast.Mode, weight int32, limit int) string {
 	text := c.short(name)
 	if mode == holdfast.Shared {
 		text += " shared"
 	}
-	if limit > 0 {
+	switch {
+	case weight != 0:
+		text += fmt.Sprintf(" %d/%d", weight, limit)
+	case limit > 0:
 		text += " " + strconv.Itoa(limit)
 	}
 	return text

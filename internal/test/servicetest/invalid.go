@@ -3,6 +3,7 @@ package servicetest
 import (
 	"context"
 	"fmt"
+	"math"
 	"reflect"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 // A malformed request fails with CodeInvalid and a message that names the field, and has no effect.
 var invalid = []testCase{
 	{"a malformed lock", invalidLock},
+	{"a malformed weight", invalidWeight},
 	{"a malformed unlock", invalidUnlock},
 	{"a malformed extend", invalidExtend},
 	{"a malformed check or get", invalidRead},
@@ -133,6 +135,31 @@ func invalidLock(c *fixture) {
 			cancel()
 			field, _, _ := strings.Cut(what, ":")
 			c.isInvalid("lock with "+what, field, err)
+		}
+	})
+}
+
+// invalidWeight sends requests that are willing to wait, for a key that is held. An impossible
+// request must fail immediately instead of blocking the queue.
+func invalidWeight(c *fixture) {
+	c.someState()
+	x := c.name("x")
+	cases := map[string][]holdfast.Ask{
+		"a negative weight":               {{Key: x, Mode: holdfast.Shared, Limit: 64, Weight: -1}},
+		"a weight above the limit":        {{Key: x, Mode: holdfast.Shared, Limit: 64, Weight: 65}},
+		"the largest weight":              {{Key: x, Mode: holdfast.Shared, Limit: holdfast.MaxLimit, Weight: math.MaxInt32}},
+		"a weight without a limit":        {{Key: x, Mode: holdfast.Shared, Weight: 2}},
+		"a weight in exclusive mode":      {{Key: x, Weight: 2}},
+		"two weights for one key":         c.lockRequest("d", []string{"x shared 2/64", "x shared 3/64"}).Keys,
+		"one key with and without weight": c.lockRequest("d", []string{"x shared 64", "x shared 3/64"}).Keys,
+		"a bad weight after a good key":   c.lockRequest("d", []string{"new shared 2/64", "x shared 65/64"}).Keys,
+	}
+	c.nothingChanges(func() {
+		for what, keys := range cases {
+			ctx, cancel := c.callContext()
+			_, err := c.service().Lock(ctx, holdfast.LockRequest{UID: c.name("d"), Keys: keys, Wait: time.Hour})
+			cancel()
+			c.isInvalid("lock with "+what, "weight", err)
 		}
 	})
 }

@@ -66,7 +66,7 @@ func (r rejection) by(want ...string) {
 	var got []string
 	for _, b := range r.Blockers {
 		uid, key := c.short(b.UID), c.short(b.Key)
-		text := key + " " + c.inMode(b.UID, b.Mode, 0)
+		text := key + " " + c.inMode(b.UID, b.Mode, 0, 0)
 		if b.Waiting {
 			text += " waiting"
 		}

@@ -95,6 +95,7 @@ var groups = []caseGroup{
 	{name: "rule 7, time to live", cases: expiry},
 	{name: "rule 8, deadlocks are refused", cases: deadlock},
 	{name: "rules 3 and 8, nested locks", cases: nested},
+	{name: "weighted permits", cases: weights},
 	{name: "rule 9, clients that disconnect", cases: disconnects},
 	{name: "rule 9, races with a grant", cases: races},
 	{name: "rule 9, after the answer", cases: revoking},

@@ -37,7 +37,7 @@ func (c *fixture) upgraded(old uint64) {
 func (c *fixture) notUpgraded() {
 	c.t.Helper()
 	h := c.holder("x", "a")
-	if c.inMode(h.UID, h.Mode, h.Limit) != "a shared" || h.Version != c.version("a", "x") {
+	if c.inMode(h.UID, h.Mode, h.Weight, h.Limit) != "a shared" || h.Version != c.version("a", "x") {
 		c.t.Fatalf("a should hold x shared with version %d, but holds %+v", c.version("a", "x"), h)
 	}
 }
