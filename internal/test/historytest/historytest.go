@@ -50,6 +50,7 @@ type name struct {
 // cannot have existed before h.sent or after h.ended.
 type hold struct {
 	mode                         holdfast.Mode
+	weight                       int32
 	limit                        int
 	note                         string
 	sent, granted, ending, ended time.Time
@@ -107,6 +108,9 @@ func (r *Record) use(ctx context.Context, random *rand.Rand, service func() Serv
 	key, exp := fmt.Sprint("past/", random.IntN(4)), time.Minute
 	if random.IntN(3) == 0 {
 		h.mode, h.limit = holdfast.Shared, random.IntN(4)
+		if h.limit > 1 && random.IntN(2) == 0 {
+			h.weight = int32(2 + random.IntN(h.limit-1))
+		}
 	}
 	how := random.IntN(10)
 	if how == 0 {
@@ -119,7 +123,7 @@ func (r *Record) use(ctx context.Context, random *rand.Rand, service func() Serv
 	}
 	h.sent = time.Now()
 	grant, err := service().Lock(ctx, holdfast.LockRequest{
-		UID: uid, Keys: []holdfast.Ask{{Key: key, Mode: h.mode, Limit: h.limit}}, Exp: exp, Wait: time.Duration(random.IntN(200)) * time.Millisecond, Note: h.note,
+		UID: uid, Keys: []holdfast.Ask{{Key: key, Mode: h.mode, Weight: h.weight, Limit: h.limit}}, Exp: exp, Wait: time.Duration(random.IntN(200)) * time.Millisecond, Note: h.note,
 	})
 	if err != nil {
 		lose()
@@ -231,8 +235,8 @@ func (h *hold) compare(c *Clock, p *holdfast.PastHold) string {
 	switch {
 	case p.End != h.end:
 		return "another end"
-	case p.Note != h.note || p.Mode != h.mode || p.Limit != h.limit:
-		return "another note, mode or limit"
+	case p.Note != h.note || p.Mode != h.mode || p.Weight != h.weight || p.Limit != h.limit:
+		return "another note, mode, weight or limit"
 	}
 	return h.compareTimes(c, p.From, p.Until, p.TwoClocks)
 }

@@ -25,12 +25,25 @@ var secondOwners = map[string]func(before []*holdfast.PastHold, later *holdfast.
 	"a shared owner and an exclusive one": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
 		return last(before, holdfast.Shared, 1, later.Mode == holdfast.Exclusive)
 	},
-	"more shared owners than the limit": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
-		return last(before, holdfast.Shared, later.Limit, later.Limit > 0)
+	"shared owners with more permits than the limit": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
+		return last(before, holdfast.Shared, fewestToExceed(before, later), later.Limit > 0)
 	},
 	"an owner from before a restart or a change of leader, and another one": func(before []*holdfast.PastHold, later *holdfast.PastHold) []*holdfast.PastHold {
 		return last(before, holdfast.Exclusive, 1, len(before) > 0 && before[len(before)-1].TwoClocks)
 	},
+}
+
+// fewestToExceed returns how many of the last holds in before must overlap with later to exceed
+// its limit. If all of them together are too light, the result is greater than len(before).
+func fewestToExceed(before []*holdfast.PastHold, later *holdfast.PastHold) int {
+	taken := verify.Permits(later.Weight)
+	for i, h := range slices.Backward(before) {
+		taken += verify.Permits(h.Weight)
+		if taken > later.Limit {
+			return len(before) - i
+		}
+	}
+	return len(before) + 1
 }
 
 // last returns the last n elements of holds. It returns nil in three cases:
