@@ -35,6 +35,9 @@ func FuzzBody(f *testing.F) {
 	} {
 		f.Add(uint8(i), []byte(body))
 	}
+	for _, weight := range []string{"2", "0", "-1", "1.5", "4", "4294967298", "null"} {
+		f.Add(uint8(0), []byte(`{"uid":"w","keys":[{"key":"permits","mode":"shared","limit":3,"weight":`+weight+`}]}`))
+	}
 	store := memory.New()
 	f.Cleanup(func() { store.Close() })
 	handler := api.New(store, api.Options{Logger: slog.New(slog.DiscardHandler)})
@@ -50,7 +53,7 @@ func FuzzBody(f *testing.F) {
 		for _, l := range page.Locks {
 			for _, h := range l.Holders {
 				if h.Exp > time.Minute { // others may expire at any moment
-					all = append(all, fmt.Sprint(l.Key, h.UID, h.Version, h.Mode, h.Limit, h.Note))
+					all = append(all, fmt.Sprint(l.Key, h.UID, h.Version, h.Mode, h.Weight, h.Limit, h.Note))
 				}
 			}
 		}

@@ -359,7 +359,9 @@ func (op *Op) String() string {
 		fmt.Fprintf(&b, " %s", ask.Key)
 		if ask.Mode == holdfast.Shared {
 			fmt.Fprintf(&b, "(shared")
-			if ask.Limit > 0 {
+			if ask.Weight > 0 {
+				fmt.Fprintf(&b, " %d/%d", ask.Weight, ask.Limit)
+			} else if ask.Limit > 0 {
 				fmt.Fprintf(&b, " %d", ask.Limit)
 			}
 			b.WriteByte(')')
@@ -396,6 +398,9 @@ func (op *Op) String() string {
 	}
 	for _, holder := range op.Holders {
 		fmt.Fprintf(&b, " %s=%d", holder.UID, holder.Version)
+		if holder.Weight > 0 {
+			fmt.Fprintf(&b, "(weight %d)", holder.Weight)
+		}
 	}
 	for _, waiter := range op.Waiters {
 		fmt.Fprintf(&b, " +%s", waiter.UID)

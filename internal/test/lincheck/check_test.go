@@ -96,11 +96,12 @@ func readCases(t *testing.T, name string) []testCase {
 //	                                                 -> locked b:x=7 c:y=8:shared c:z+
 //	                                                 -> deadlock a:x b:y
 //	                                                 -> open, withdrawn, or nothing
+//	0-1 a lock x:shared:40/64 exp=100 -> x=1  takes 40 of 64 permits
 //	0-1 a unlock x=1 y=1 -> x=1
 //	0-1 a extend x=1 y=1 exp=100 -> x=1 lost y=1
 //	0-1 a extend all exp=100 -> x=1
 //	0-1 - check x y -> true
-//	0-1 - get x -> a=1 b=2:shared +c +d
+//	0-1 - get x -> a=1 b=2:shared e=3:shared:40 +c +d
 //	0-1 a write x=1 -> 17, or stale
 //	0-1 a holding x -> x=1
 //	0-1 a@s redis lock x exp=100 -> x        sent to the server s; a Redis client has no versions
@@ -176,6 +177,11 @@ func (op *Op) parseArgument(word string) error {
 		if len(parts) > 2 {
 			ask.Limit, _ = strconv.Atoi(parts[2])
 		}
+		if len(parts) > 2 && strings.Contains(parts[2], "/") {
+			if _, err := fmt.Sscanf(parts[2], "%d/%d", &ask.Weight, &ask.Limit); err != nil {
+				return err
+			}
+		}
 		op.Asks = append(op.Asks, ask)
 	default:
 		op.Keys = append(op.Keys, word)
@@ -188,7 +194,8 @@ func (op *Op) parseAnswer(words []string) error {
 	for _, word := range words {
 		uid, rest, isOwned := strings.Cut(word, ":")
 		name, value, isToken := strings.Cut(word, "=")
-		version, shared := strings.CutSuffix(value, ":shared")
+		version, suffix, shared := strings.Cut(value, ":shared")
+		weight, _ := strconv.ParseInt(strings.TrimPrefix(suffix, ":"), 10, 32)
 		n, _ := strconv.ParseUint(version, 10, 64)
 		mode := holdfast.Exclusive
 		if shared {
@@ -219,7 +226,7 @@ func (op *Op) parseAnswer(words []string) error {
 		case op.Kind == Get && strings.HasPrefix(word, "+"):
 			op.Waiters = append(op.Waiters, holdfast.Waiter{UID: word[1:]})
 		case op.Kind == Get && isToken:
-			op.Holders = append(op.Holders, holdfast.Holder{UID: name, Version: n, Mode: mode})
+			op.Holders = append(op.Holders, holdfast.Holder{UID: name, Version: n, Mode: mode, Weight: int32(weight)})
 		case isToken && lost:
 			op.Lost = append(op.Lost, holdfast.Token{Key: name, Version: n})
 		case isToken:
@@ -350,5 +357,24 @@ func TestNewerThanAll(t *testing.T) {
 		if err := NewerThanAll(history, version); (err == nil) != newer {
 			t.Errorf("version %d: %v", version, err)
 		}
+	}
+}
+
+func TestWeightedGrantsCountsEachHoldOnce(t *testing.T) {
+	var history []Op
+	for _, line := range []string{
+		"0-1 a lock x:shared:2/8 y:shared:3/8 z exp=100 -> x=1 y=1 z=1",
+		"2-3 a lock x:shared:2/8 exp=100 -> x=1",
+		"4-5 b lock x:shared:1/8 exp=100 -> x=2",
+		"6-7 c lock x:shared:2/8 exp=100 -> open",
+	} {
+		op, err := parseOp(line)
+		if err != nil {
+			t.Fatal(err)
+		}
+		history = append(history, op)
+	}
+	if got := WeightedGrants(history); got != 2 {
+		t.Errorf("got %d weighted grants, want 2", got)
 	}
 }

@@ -12,6 +12,7 @@ type confirmed struct {
 	holdfast.Token
 	UID      string
 	Mode     holdfast.Mode
+	Weight   int32
 	From, To int64
 }
 

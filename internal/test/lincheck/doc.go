@@ -21,6 +21,7 @@ The second kind consists of invariants that need no order:
 
   - Versions are unique and increase in real time, conflicting holds do not overlap, and the fenced
     register never rejects the current holder (invariants.go).
+  - The weights of a semaphore's holders stay within its limit, and never change (permits.go).
   - No owner is denied a key that it holds, every reported waiter has sent a request, and no request
     overtakes an earlier waiter (queue.go).
 

@@ -19,6 +19,7 @@ func checkInvariants(history []Op) []string {
 	d.versionsGrow()
 	d.noOverlap()
 	d.limits()
+	d.weightsDoNotChange()
 	d.holdersAreNotRejected()
 	d.holdsAreNotLost()
 	d.noOrphanedHolds()
@@ -55,6 +56,7 @@ func newInvariantChecker(history []Op) *invariantChecker {
 		d.index(&d.ops[i])
 	}
 	d.findConfirmed()
+	d.uniform = d.uniformSemaphores()
 	return d
 }
 
@@ -67,6 +69,7 @@ type invariantChecker struct {
 	byHolder map[ownerKey][]*confirmed
 	byKey    map[string][]*confirmed // sorted by start time
 	owners   map[uint64]string       // owner of each version
+	uniform  map[string]bool         // see uniformSemaphores
 	problems []string
 
 	endsAreLost bool // a released hold may reappear
@@ -115,7 +118,7 @@ func (d *invariantChecker) wellFormed(op *Op) {
 				d.problem("a blocker on a key that was not requested: %s", op)
 			case b.UID == op.UID:
 				d.problem("an owner blocks itself: %s", op)
-			case !b.Waiting && b.Mode == holdfast.Shared && op.Asks[i].Mode == holdfast.Shared && !op.full(op.Asks[i]):
+			case !b.Waiting && b.Mode == holdfast.Shared && op.Asks[i].Mode == holdfast.Shared && !d.full(op, op.Asks[i]):
 				d.problem("a shared hold blocks a shared request: %s", op)
 			}
 		}
@@ -124,19 +127,6 @@ func (d *invariantChecker) wellFormed(op *Op) {
 			d.problem("a cycle that does not begin with the request: %s", op)
 		}
 	}
-}
-
-// full reports whether the rejected call op found the semaphore for ask full. That is the case if
-// op.Blockers lists at least ask.Limit holders of the key. A list of the maximum length may have
-// been truncated, so it also counts as full.
-func (op *Op) full(ask holdfast.Ask) bool {
-	sharing := 0
-	for _, b := range op.Blockers {
-		if b.Key == ask.Key && !b.Waiting {
-			sharing++
-		}
-	}
-	return ask.Limit > 0 && (sharing >= ask.Limit || len(op.Blockers) >= holdfast.MaxBlockers)
 }
 
 // isOf reports whether the owner uid counts as waiting while the lock call op waits. That is the
@@ -236,34 +226,6 @@ func (d *invariantChecker) noOverlap() {
 		for a, b := range overlaps(holds) {
 			d.problem("key %s: %s holds version %d for certain from %.3f to %.3f ms, and %s version %d from %.3f to %.3f ms", a.Key,
 				a.UID, a.Version, float64(a.From)/1e6, float64(a.To)/1e6, b.UID, b.Version, float64(b.From)/1e6, float64(b.To)/1e6)
-		}
-	}
-}
-
-// limits checks that no semaphore admits too many holders (rule 2). A shared request with the limit
-// n may be granted only while fewer than n other owners share the key.
-func (d *invariantChecker) limits() {
-	for i := range d.ops {
-		op := &d.ops[i]
-		if op.Kind != Lock || op.Outcome != Done || len(op.Held) != len(op.Asks) {
-			continue
-		}
-		for i, ask := range op.Asks {
-			earlier := slices.ContainsFunc(d.byOwner[ownerKey{op.UID, ask.Key}], func(o *Op) bool {
-				return o != op && o.Call <= op.Return && (o.mayHaveCreatedHold(op) || slices.Contains(o.Held, op.Held[i]))
-			})
-			if ask.Limit == 0 || earlier {
-				continue
-			}
-			sharing := 0
-			for _, h := range d.byKey[ask.Key] {
-				if h.UID != op.UID && h.From < op.Call && op.Return < h.To {
-					sharing++
-				}
-			}
-			if sharing >= ask.Limit {
-				d.problem("%d others shared the key throughout: %s", sharing, op)
-			}
 		}
 	}
 }

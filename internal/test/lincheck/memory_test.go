@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,11 +17,14 @@ import (
 	"holdfast/internal/test/bubble"
 )
 
+// usesWeights reports whether the workload with the given seed has weights.
+func usesWeights(seed uint64) bool { return seed%4 != 3 }
+
 // work runs a workload in virtual time, and returns the history.
 func work(t *testing.T, seed uint64, long time.Duration, dial func(owner int) holdfast.Service) []Op {
 	start := time.Now()
 	record := NewRecorder(func() int64 { return int64(time.Since(start)) }, nil)
-	w := &Workload{Seed: seed, Name: fmt.Sprint("seed-", seed), Groups: 4, Owners: 6}
+	w := &Workload{Seed: seed, Name: fmt.Sprint("seed-", seed), Groups: 4, Owners: 6, Weights: usesWeights(seed)}
 	ctx, cancel := context.WithTimeout(t.Context(), long)
 	defer cancel()
 	var givingUp sync.WaitGroup
@@ -66,6 +70,9 @@ func TestMemoryHoldsTheRules(t *testing.T) {
 			})
 			accept(t, history)
 			checkVariety(t, history)
+			if n := WeightedGrants(history); usesWeights(seed) && n < 50 || !usesWeights(seed) && n > 0 {
+				t.Errorf("got %d weighted grants with Weights set to %v", n, usesWeights(seed))
+			}
 		})
 	}
 }
@@ -202,6 +209,30 @@ func flaws(sometimes func() bool) map[string]*flawed {
 			for i := range req.Keys {
 				if req.Keys[i].Limit > 0 {
 					req.Keys[i].Limit++
+				}
+			}
+			return s.Lock(ctx, req)
+		}},
+		"a weighted request is granted one permit too many": {lock: func(s holdfast.Service, ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
+			req.Keys = slices.Clone(req.Keys)
+			if req.Keys[0].Weight > 1 {
+				req.Keys[0].Limit++
+			}
+			return s.Lock(ctx, req)
+		}},
+		"a weight is ignored": {lock: func(s holdfast.Service, ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
+			req.Keys = slices.Clone(req.Keys)
+			if sometimes() {
+				req.Keys[0].Weight = 0
+			}
+			return s.Lock(ctx, req)
+		}},
+		"a request with another weight renews the hold": {lock: func(s holdfast.Service, ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
+			req.Keys = slices.Clone(req.Keys)
+			state, _ := s.Get(ctx, req.Keys[0].Key) // after an error, the request stays as it is
+			for _, h := range state.Holders {
+				if h.UID == req.UID && req.Keys[0].Weight > 0 {
+					req.Keys[0].Weight = h.Weight
 				}
 			}
 			return s.Lock(ctx, req)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast"
+	"holdfast/internal/locks/verify"
 )
 
 // state is an immutable state of the model. The package comment explains how it represents time.
@@ -22,6 +23,7 @@ type hold struct {
 	key, uid string
 	version  uint64
 	mode     holdfast.Mode
+	weight   int32 // a lower bound; zero if no grant has shown the weight
 	end      int64
 
 	// Either of these flags means that the hold may have ended early or never have existed:
@@ -178,11 +180,11 @@ func (t *step) mayBeGranted(uid string, ask holdfast.Ask, version uint64) bool {
 // (rule 2).
 //
 // The isNew argument says that the grant creates a new hold. On a semaphore, a new hold also needs
-// a free permit. If the semaphore is full, endConflicts moves the step's time forward until enough
-// of the other shared holds can have expired.
+// as many free permits as its weight. If too few are free, endConflicts moves the step's time forward
+// until enough of the other shared holds can have expired.
 func (t *step) endConflicts(uid string, ask holdfast.Ask, isNew bool) {
 	var excluded []string
-	var sharing []int64
+	var sharing []hold
 	for i := range t.holds {
 		h := &t.holds[i]
 		switch {
@@ -190,15 +192,24 @@ func (t *step) endConflicts(uid string, ask holdfast.Ask, isNew bool) {
 		case h.mode == holdfast.Exclusive || ask.Mode == holdfast.Exclusive:
 			excluded = append(excluded, h.uid)
 		case !h.uncertain():
-			sharing = append(sharing, h.end)
+			sharing = append(sharing, *h)
 		}
 	}
 	for _, other := range excluded {
 		t.end(ask.Key, other)
 	}
-	if n := len(sharing); isNew && ask.Limit > 0 && n >= ask.Limit {
-		slices.Sort(sharing)
-		t.delay(sharing[n-ask.Limit], "too many share the key "+ask.Key)
+	if !isNew || ask.Limit == 0 {
+		return
+	}
+	// The holds that expire last may remain. The first one that does not fit must have expired.
+	slices.SortFunc(sharing, func(a, b hold) int { return cmp.Compare(b.end, a.end) })
+	taken := verify.Permits(ask.Weight)
+	for _, h := range sharing {
+		taken += verify.Permits(h.weight)
+		if taken > ask.Limit {
+			t.delay(h.end, "too many share the key "+ask.Key)
+			return
+		}
 	}
 }
 
@@ -221,6 +232,7 @@ func (t *step) granted(op *Op) {
 				own.mode = ask.Mode
 				t.endConflicts(op.UID, ask, false)
 			}
+			t.hold(ask.Key, op.UID).weight = ask.Weight
 			continue
 		}
 		if own != nil && covers(own.mode, ask.Mode) {
@@ -237,7 +249,7 @@ func (t *step) granted(op *Op) {
 			fresh = token.Version
 		}
 		t.endConflicts(op.UID, ask, !before)
-		t.put(hold{key: ask.Key, uid: op.UID, version: token.Version, mode: ask.Mode})
+		t.put(hold{key: ask.Key, uid: op.UID, version: token.Version, mode: ask.Mode, weight: ask.Weight})
 	}
 	for _, token := range op.Held {
 		t.confirm(op.UID, token, op.Exp)

@@ -21,6 +21,7 @@ type holdID struct {
 // holdOps lists the calls that concern one hold, in start order.
 type holdOps struct {
 	mode     holdfast.Mode
+	weight   int32 // the highest weight of the requests that were granted the hold
 	confirms []*Op // calls whose response told the owner that it has the hold
 	ends     []*Op // calls that may have released the hold or shortened its TTL
 }
@@ -52,6 +53,9 @@ func (d *invariantChecker) index(op *Op) {
 			if i < len(op.Asks) && op.Asks[i].Mode == holdfast.Exclusive {
 				a.mode = holdfast.Exclusive
 			}
+			if i < len(op.Asks) {
+				a.weight = max(a.weight, op.Asks[i].Weight)
+			}
 		}
 	}
 }
@@ -79,7 +83,7 @@ func (d *invariantChecker) findConfirmed() {
 			}
 		}
 		for _, s := range certain(a.confirms, ends, id.Version != 0) {
-			h := &confirmed{Token: id.Token, UID: id.uid, Mode: a.mode, From: s.from, To: s.to}
+			h := &confirmed{Token: id.Token, UID: id.uid, Mode: a.mode, Weight: a.weight, From: s.from, To: s.to}
 			d.byHolder[ownerKey{id.uid, id.Key}] = append(d.byHolder[ownerKey{id.uid, id.Key}], h)
 			d.byKey[id.Key] = append(d.byKey[id.Key], h)
 		}

@@ -133,7 +133,8 @@ func (d *invariantChecker) grantedInOrder() {
 const positionReserved = storeapi.DefaultGracePeriod
 
 // overtook reports whether op was granted its key before the conflicting request earlierOp,
-// although getOp showed that earlierOp was queued first.
+// although getOp showed that earlierOp was queued first. Two shared requests are ordered only if
+// all requests for their key have the same limit.
 //
 // Three cases do not count as overtaking:
 //
@@ -145,10 +146,11 @@ const positionReserved = storeapi.DefaultGracePeriod
 //     was lost, the retry can still have found the key free.
 func (d *invariantChecker) overtook(op, earlierOp, getOp *Op) bool {
 	shares := earlierOp.Asks[0].Mode == holdfast.Shared
+	unordered := op.Asks[0].Mode == holdfast.Shared && !d.uniform[op.Asks[0].Key]
 	// The wait may have been truncated to whole milliseconds.
 	duringWait := op.Return < earlierOp.Call+(earlierOp.Wait-1)*1e6
 	switch {
-	case op.Outcome != Done || earlierOp.GaveUp || shares && (op.Asks[0].Mode == holdfast.Shared || earlierOp.Retried):
+	case op.Outcome != Done || earlierOp.GaveUp || shares && (unordered || earlierOp.Retried):
 		return false
 	case earlierOp.Outcome == Locked:
 		return !earlierOp.Retried && duringWait // earlierOp stayed queued until its wait ran out

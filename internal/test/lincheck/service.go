@@ -44,6 +44,11 @@ func (s *Service) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.
 	grant, err := s.To.Lock(ctx, req)
 	s.Record.end(id, func(op *Op) {
 		op.setOutcome(err)
+		if holdfast.ErrorCode(err) == holdfast.CodeInvalid {
+			// A request that changes a weight is invalid only while the owner's other hold or
+			// request exists. A delayed or earlier attempt may have found none, and been granted.
+			op.Outcome = Open
+		}
 		op.MayRemainQueued = op.MayRemainQueued || s.reconnects() > reconnects
 		op.Held = grant.Tokens
 		op.GaveUp = ctx.Err() != nil && !s.ConfirmsWithdrawal && !s.Redis // SET and scripts are never revoked

@@ -21,6 +21,10 @@ type Workload struct {
 	Groups int
 	Owners int // owners per group
 
+	// Weights makes some of the shared requests take several permits, and adds a group whose owners
+	// compete for one semaphore; see semaphore.go. Servers up to 1.3 reject weights.
+	Weights bool
+
 	// Part and Parts divide the owners among several processes. Parts is the number of processes,
 	// and Part is the index of this one.
 	Part, Parts int
@@ -32,6 +36,9 @@ type Workload struct {
 
 // keys returns the keys of the given group.
 func (w *Workload) keys(group int) []string {
+	if group == w.Groups {
+		return []string{w.Name + "/permits"}
+	}
 	if w.queued(group) {
 		return []string{fmt.Sprintf("%s/queue-%d", w.Name, group)}
 	}
@@ -42,29 +49,48 @@ func (w *Workload) keys(group int) []string {
 	return keys
 }
 
+// memberOf returns the group of the n-th owner, and the owner's index within that group. The group
+// that Weights adds comes last, and has the number w.Groups.
+func (w *Workload) memberOf(n int) (group, index int) {
+	if basic := w.Groups * w.Owners; n >= basic {
+		return w.Groups, n - basic
+	}
+	return n % w.Groups, n / w.Groups
+}
+
 func (w *Workload) queued(group int) bool { return group%2 == 1 }
 
 // Run runs the owners until ctx is done, and returns once all calls have returned. It calls the
 // dial function once per owner, because each client stays connected to one server.
 func (w *Workload) Run(ctx context.Context, record *Recorder, register Writer, dial func(owner int) holdfast.Service) {
 	var done sync.WaitGroup
-	for n := range w.Groups * w.Owners {
+	owners := w.Groups * w.Owners
+	if w.Weights {
+		owners += w.Owners
+	}
+	for n := range owners {
 		if w.Parts > 1 && n%w.Parts != w.Part {
 			continue
 		}
-		group := n % w.Groups
+		group, index := w.memberOf(n)
 		o := &owner{
 			Service:  Service{To: dial(n), Record: record, Client: fmt.Sprintf("%s.%d", w.Name, n)},
 			register: register,
 			keys:     w.keys(group),
-			name:     fmt.Sprintf("%s-%d-%d", w.Name, group, n/w.Groups),
+			name:     fmt.Sprintf("%s-%d-%d", w.Name, group, index),
 			number:   w.Generation * 1_000_000,
 			rng:      rand.New(rand.NewPCG(w.Seed, uint64(n+w.Generation<<32))),
 		}
+		if w.Weights {
+			o.weights = map[string]int32{}
+		}
 		done.Go(func() {
-			if w.queued(group) {
+			switch {
+			case group == w.Groups:
+				o.takePermitsRepeatedly(ctx)
+			case w.queued(group):
 				o.queueRepeatedly(ctx)
-			} else {
+			default:
 				o.mixCalls(ctx)
 			}
 		})
@@ -82,6 +108,9 @@ type owner struct {
 	rng      *rand.Rand
 
 	held []holdfast.Token // tokens that the owner believes it holds
+	// weights has the weight of the owner's latest grant for each key. It is nil if the workload uses
+	// no weights.
+	weights map[string]int32
 }
 
 func (o *owner) uid() string { return fmt.Sprintf("%s.%d", o.name, o.number) }
@@ -157,6 +186,7 @@ func (o *owner) lock(ctx context.Context) {
 		if o.oneIn(2) {
 			ask.Mode = holdfast.Shared
 			ask.Limit = o.rng.IntN(4)
+			o.addWeight(&ask)
 		}
 		req.Keys = append(req.Keys, ask)
 	}
@@ -171,12 +201,12 @@ func (o *owner) lock(ctx context.Context) {
 	defer cancel()
 	grant, err := o.Lock(call, req)
 	if err == nil {
-		o.remember(grant.Tokens)
+		o.remember(req, grant.Tokens)
 		o.use(ctx, req)
 		return
 	}
 	switch holdfast.ErrorCode(err) {
-	case holdfast.CodeLocked, holdfast.CodeDeadlock:
+	case holdfast.CodeLocked, holdfast.CodeDeadlock, holdfast.CodeInvalid:
 		return
 	}
 	// The outcome is unknown. Lock is idempotent, so retry to find out which keys are held.
@@ -186,7 +216,7 @@ func (o *owner) lock(ctx context.Context) {
 		grant, err := o.Lock(again, req)
 		cancel()
 		if err == nil {
-			o.remember(grant.Tokens)
+			o.remember(req, grant.Tokens)
 			break
 		}
 	}
@@ -196,8 +226,13 @@ func (o *owner) lock(ctx context.Context) {
 	}
 }
 
-// remember stores tokens, replacing any earlier token for the same key.
-func (o *owner) remember(tokens []holdfast.Token) {
+// remember stores the tokens that req was granted, replacing any earlier token for the same key.
+func (o *owner) remember(req holdfast.LockRequest, tokens []holdfast.Token) {
+	if o.weights != nil {
+		for _, ask := range req.Keys {
+			o.weights[ask.Key] = ask.Weight
+		}
+	}
 	for _, token := range tokens {
 		o.forget(token.Key)
 		o.held = append(o.held, token)
