@@ -222,7 +222,7 @@ func (op *Op) parseAnswer(words []string) error {
 		case op.Outcome == Locked && strings.HasSuffix(rest, "+"):
 			op.Blockers = append(op.Blockers, holdfast.Blocker{UID: uid, Key: strings.TrimSuffix(rest, "+"), Waiting: true})
 		case op.Outcome == Locked && isOwned && isToken:
-			op.Blockers = append(op.Blockers, holdfast.Blocker{UID: uid, Key: strings.TrimPrefix(name, uid+":"), Version: n, Mode: mode})
+			op.Blockers = append(op.Blockers, holdfast.Blocker{UID: uid, Key: strings.TrimPrefix(name, uid+":"), Version: n, Mode: mode, Weight: int32(weight)})
 		case op.Kind == Get && strings.HasPrefix(word, "+"):
 			op.Waiters = append(op.Waiters, holdfast.Waiter{UID: word[1:]})
 		case op.Kind == Get && isToken:

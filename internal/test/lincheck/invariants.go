@@ -118,7 +118,7 @@ func (d *invariantChecker) wellFormed(op *Op) {
 				d.problem("a blocker on a key that was not requested: %s", op)
 			case b.UID == op.UID:
 				d.problem("an owner blocks itself: %s", op)
-			case !b.Waiting && b.Mode == holdfast.Shared && op.Asks[i].Mode == holdfast.Shared && !d.full(op, op.Asks[i]):
+			case !b.Waiting && b.Mode == holdfast.Shared && op.Asks[i].Mode == holdfast.Shared && !op.full(op.Asks[i]):
 				d.problem("a shared hold blocks a shared request: %s", op)
 			}
 		}

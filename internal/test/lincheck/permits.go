@@ -52,38 +52,28 @@ func (d *invariantChecker) permitsTaken(op *Op, token holdfast.Token) int {
 	return taken
 }
 
-// full reports whether the rejected call op may have found too few free permits for ask. Each holder
-// in op.Blockers counts with the highest weight that it ever requested for the key. A list of the
-// maximum length may have been truncated, so it also counts as full.
-func (d *invariantChecker) full(op *Op, ask holdfast.Ask) bool {
+// full reports whether the rejected call op found too few free permits for ask, judging by the
+// holders in op.Blockers. A list of the maximum length may have been truncated, so it also counts as
+// full.
+func (op *Op) full(ask holdfast.Ask) bool {
 	needed := verify.Permits(ask.Weight)
 	for _, b := range op.Blockers {
-		if b.Key != ask.Key || b.Waiting {
-			continue
+		if b.Key == ask.Key && !b.Waiting {
+			needed += verify.Permits(b.Weight)
 		}
-		var highest int32
-		for _, theirs := range d.asksOf(b.UID, b.Key) {
-			highest = max(highest, theirs.Weight)
-		}
-		needed += verify.Permits(highest)
 	}
 	return ask.Limit > 0 && (needed > ask.Limit || len(op.Blockers) >= holdfast.MaxBlockers)
 }
 
-// asksOf returns the asks for key in all lock calls of uid.
-func (d *invariantChecker) asksOf(uid, key string) (asks []holdfast.Ask) {
-	for _, op := range d.asked[ownerKey{uid, key}] {
-		for _, ask := range op.Asks {
-			if ask.Key == key {
-				asks = append(asks, ask)
-			}
-		}
-	}
-	return asks
+// askedExclusively reports whether uid has ever requested key in exclusive mode.
+func (d *invariantChecker) askedExclusively(uid, key string) bool {
+	return slices.ContainsFunc(d.asked[ownerKey{uid, key}], func(op *Op) bool {
+		return slices.Contains(op.Asks, holdfast.Ask{Key: key})
+	})
 }
 
 // weightsDoNotChange checks that all responses agree on the weight of a hold. Every request that was
-// granted the hold must have asked for that weight, and every Get must show it.
+// granted the hold must have asked for that weight, and every Get and rejection must show it.
 //
 // The check skips an owner that has requested the key exclusively. Its exclusive hold also satisfies
 // a shared request that was already waiting, whatever the weight of that request.
@@ -95,14 +85,19 @@ func (d *invariantChecker) weightsDoNotChange() {
 			permits[id] = verify.Permits(weight)
 			return
 		}
-		isExclusive := func(ask holdfast.Ask) bool { return ask.Mode == holdfast.Exclusive }
-		if before != verify.Permits(weight) && !slices.ContainsFunc(d.asksOf(id.uid, id.Key), isExclusive) {
+		if before != verify.Permits(weight) && !d.askedExclusively(id.uid, id.Key) {
 			d.problem("the hold of %s on %s has the weights %d and %d: %s", id.uid, id.Key, before, verify.Permits(weight), op)
 		}
 	}
 	for i := range d.ops {
 		op := &d.ops[i]
 		switch {
+		case op.Outcome == Locked:
+			for _, b := range op.Blockers {
+				if !b.Waiting {
+					check(holdID{b.UID, holdfast.Token{Key: b.Key, Version: b.Version}}, b.Weight, op)
+				}
+			}
 		case op.Outcome != Done:
 		case op.Kind == Lock && len(op.Held) == len(op.Asks):
 			for i, token := range op.Held {

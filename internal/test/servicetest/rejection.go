@@ -2,6 +2,7 @@ package servicetest
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -59,7 +60,8 @@ func (c *fixture) rejection(uid string, asks []string, err error, code holdfast.
 }
 
 // by expects the rejection to name exactly the given blockers, in that order. "x a" and "x a
-// shared" denote holds, and "x a waiting" denotes an earlier waiter.
+// shared" denote holds, and "x a waiting" denotes an earlier waiter. A weight follows the mode, as in
+// "x a shared 40".
 func (r rejection) by(want ...string) {
 	c := r.c
 	c.t.Helper()
@@ -67,6 +69,9 @@ func (r rejection) by(want ...string) {
 	for _, b := range r.Blockers {
 		uid, key := c.short(b.UID), c.short(b.Key)
 		text := key + " " + c.inMode(b.UID, b.Mode, 0, 0)
+		if b.Weight != 0 {
+			text += fmt.Sprint(" ", b.Weight)
+		}
 		if b.Waiting {
 			text += " waiting"
 		}

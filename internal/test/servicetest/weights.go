@@ -43,22 +43,22 @@ var weights = []testCase{
 
 func weightsAddUp(c *fixture) {
 	c.lock("a", "x shared 40/64")
-	c.rejected("b", "x shared 25/64").by("x a shared")
+	c.rejected("b", "x shared 25/64").by("x a shared 40")
 	c.lock("b", "x shared 23/64")
 	c.lock("d", "x shared 64")
-	c.rejected("e", "x shared 64").by("x a shared", "x b shared", "x d shared")
+	c.rejected("e", "x shared 64").by("x a shared 40", "x b shared 23", "x d shared")
 	c.heldBy("x", "a shared 40/64", "b shared 23/64", "d shared 64")
 	c.unlock("a", "x")
-	c.rejected("e", "x shared 41/64").by("x b shared", "x d shared")
+	c.rejected("e", "x shared 41/64").by("x b shared 23", "x d shared")
 	c.lock("e", "x shared 40/64")
 }
 
 func weightAndOtherLimits(c *fixture) {
 	c.lock("a", "x shared 40/64")
-	c.rejected("b", "x shared 40").by("x a shared")
-	c.rejected("b", "x").by("x a shared")
+	c.rejected("b", "x shared 40").by("x a shared 40")
+	c.rejected("b", "x").by("x a shared 40")
 	c.lock("b", "x shared")
-	c.rejected("d", "x shared 60/100").by("x a shared", "x b shared")
+	c.rejected("d", "x shared 60/100").by("x a shared 40", "x b shared")
 	c.lock("d", "x shared 59/100")
 }
 
@@ -74,7 +74,7 @@ func highestWeight(c *fixture) {
 	all := fmt.Sprintf("shared %d/%d", holdfast.MaxLimit, holdfast.MaxLimit)
 	c.lock("a", "x "+all)
 	c.heldBy("x", "a "+all)
-	c.rejected("b", fmt.Sprint("x shared ", holdfast.MaxLimit)).by("x a shared")
+	c.rejected("b", fmt.Sprint("x shared ", holdfast.MaxLimit)).by(fmt.Sprint("x a shared ", holdfast.MaxLimit))
 	b := c.waits("b", "x "+all)
 	c.unlock("a", "x")
 	b.granted()
@@ -82,7 +82,7 @@ func highestWeight(c *fixture) {
 
 func weightsAreAtomic(c *fixture) {
 	c.lock("a", "y shared 3/4")
-	c.rejected("b", "x shared 40/64", "y shared 2/4").by("y a shared")
+	c.rejected("b", "x shared 40/64", "y shared 2/4").by("y a shared 3")
 	c.free("x")
 	b := c.waits("b", "x shared 40/64", "y shared 2/4")
 	c.heldBy("x")
@@ -119,8 +119,8 @@ func weightsUnderContention(c *fixture) {
 func lightWaitsBehindHeavy(c *fixture) {
 	c.lock("a", "x shared 40/64")
 	heavy := c.waits("heavy", "x shared 60/64")
-	c.rejected("light", "x shared 8/64").by("x heavy shared waiting")
-	c.rejected("light", "x shared 64").by("x heavy shared waiting")
+	c.rejected("light", "x shared 8/64").by("x heavy shared 60 waiting")
+	c.rejected("light", "x shared 64").by("x heavy shared 60 waiting")
 	light := c.waits("light", "x shared 8/64")
 	c.queue("x", "heavy shared 60/64", "light shared 8/64")
 	c.unlock("a", "x")
@@ -157,7 +157,7 @@ func heavyLeavesQueue(c *fixture) {
 func waiterReservesItsWeight(c *fixture) {
 	c.lock("a", "y")
 	heavy := c.waits("heavy", "x shared 40/64", "y")
-	c.rejected("b", "x shared 25/64").by("x heavy shared waiting")
+	c.rejected("b", "x shared 25/64").by("x heavy shared 40 waiting")
 	c.lock("b", "x shared 24/64")
 	c.unlock("a", "y")
 	heavy.granted()
@@ -198,7 +198,7 @@ func weightedEnds(c *fixture) {
 func weightedUpgrade(c *fixture) {
 	c.lock("a", "x shared 40/64")
 	c.lock("b", "x shared 8/64")
-	c.rejected("a", "x").by("x b shared")
+	c.rejected("a", "x").by("x b shared 8")
 	upgrade := c.waits("a", "x")
 	c.heldBy("x", "a shared 40/64", "b shared 8/64")
 	c.unlock("b", "x")
@@ -292,12 +292,12 @@ func nestedWeightsDeadlock(c *fixture) {
 func nestedPassesHeavy(c *fixture) {
 	c.lock("a", "x shared 8/64")
 	heavy := c.waits("heavy", "x shared 60/64")
-	c.rejected("b", "x shared 8/64").by("x heavy shared waiting")
+	c.rejected("b", "x shared 8/64").by("x heavy shared 60 waiting")
 	c.within("a").lock("a2", "x shared 8/64")
 	c.unlock("a", "x")
 	c.queue("x", "heavy shared 60/64")
 	// The exception ends with the outer hold.
-	c.within("a").rejected("a3", "x shared 8/64").by("x heavy shared waiting")
+	c.within("a").rejected("a3", "x shared 8/64").by("x heavy shared 60 waiting")
 	c.unlock("a2", "x")
 	heavy.granted()
 }
