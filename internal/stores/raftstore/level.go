@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/hashicorp/raft"
+
 	"holdfast"
 	"holdfast/internal/locks/engine"
 	"holdfast/internal/locks/storeapi"
@@ -114,11 +116,12 @@ func (o *levelObstacle) err() error {
 // explainUnknownWeight replaces the error with which a leader up to 1.3 rejects a weight. This node
 // has validated the request, so it is not invalid, and succeeds after the leader's upgrade. All other
 // errors are returned unchanged.
-func explainUnknownWeight(leader string, err error) error {
+func explainUnknownWeight(leader raft.ServerAddress, err error) error {
 	e, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || e.Code != holdfast.CodeInvalid || !strings.HasSuffix(e.Message, `unknown field "weight"`) {
 		return err
 	}
-	obstacle := levelObstacle{table.Level5, fmt.Sprintf("node %s runs an earlier version", leader)}
+	id, _ := peers.SplitAddress(leader)
+	obstacle := levelObstacle{table.Level5, fmt.Sprintf("node %s runs an earlier version", id)}
 	return obstacle.err()
 }

@@ -86,10 +86,10 @@ func TestFirstWeightsFailPromptlyWhileANodeIsUnreachable(t *testing.T) {
 }
 
 func TestUnknownWeightAtTheLeaderIsExplained(t *testing.T) {
-	err := explainUnknownWeight("n1", holdfast.Invalid(`keys[0]: unknown field "weight"`))
+	err := explainUnknownWeight("n1@host:3001", holdfast.Invalid(`keys[0]: unknown field "weight"`))
 	wantWeightsUnavailable(t, err, "node n1 runs an earlier version")
 	changed := holdfast.Invalid("%s", table.ChangedWeightMessage(`unknown field "weight"`))
-	if err := explainUnknownWeight("n1", changed); err != changed {
+	if err := explainUnknownWeight("n1@host:3001", changed); err != changed {
 		t.Errorf("got %v, want the leader's error unchanged", err)
 	}
 }
