@@ -48,7 +48,18 @@ const (
 	isolation     outage = "isolation"
 	stall         outage = "stall"
 	stallAndHang  outage = "stall with hanging handshakes"
+
+	replaceInTurn    outage = "rolling restart with new addresses"
+	replaceAndFreeze outage = "freeze after the other nodes got new addresses"
 )
+
+// changesAddresses reports whether nodes return with new addresses. Such an outage applies only to
+// the direct routes, because the sample load balancers are configured with fixed addresses.
+func (o outage) changesAddresses() bool { return o == replaceInTurn || o == replaceAndFreeze }
+
+// dnsLag is how long the name servers keep reporting a former address. It is the default TTL of the
+// records that CoreDNS serves for Kubernetes.
+const dnsLag = 5 * time.Second
 
 // nodeEvent is an outage of a follower or of the leader. A rolling restart and a stall affect all nodes.
 type nodeEvent struct {
@@ -68,6 +79,8 @@ var nodeEvents = []nodeEvent{
 	{name: "leader is isolated", outage: isolation, ofLeader: true},
 	{name: "all nodes stall", outage: stall, routine: []string{"direct"}},
 	{name: "all nodes stall and handshakes hang", outage: stallAndHang, routine: []string{"TLS"}},
+	{name: "all nodes get new addresses", outage: replaceInTurn},
+	{name: "two nodes get new addresses and the third freezes", outage: replaceAndFreeze},
 }
 
 // mustSurvive reports whether a contender must keep its lock or its queue position. The failure of a
@@ -90,6 +103,9 @@ func TestProductionFailover(t *testing.T) {
 	for _, e := range nodeEvents {
 		for _, setup := range setups {
 			if !*allEvents && !slices.Contains(e.routine, setup.name) {
+				continue
+			}
+			if e.outage.changesAddresses() && !slices.Contains(setup.routes, viaName) {
 				continue
 			}
 			t.Run(e.name+"/"+setup.name, func(t *testing.T) {
@@ -137,12 +153,17 @@ func (s *testbed) testFailover(routes []route, e nodeEvent) {
 	if slices.Contains(routes, viaList) {
 		perRole = 1
 		callers = s.connectedAgents(victim)
-		if e.outage != stall && e.outage != stallAndHang { // redis-py reconnects after each timeout
+		// redis-py reconnects after each timeout, and needs HAProxy.
+		if e.outage != stall && e.outage != stallAndHang && !e.outage.changesAddresses() {
 			redisOwners = []*agent{s.redisAgent(s.clients[0])}
 		}
 	}
 	if e.outage == restartInTurn {
 		perRole, failoverTime = 1, 0 // it reaches every contender, and ends with a pause
+	}
+	exclusionTime := lossTime + 5*time.Second
+	if e.outage.changesAddresses() {
+		exclusionTime += time.Duration(len(s.nodes)) * dnsLag
 	}
 	checkRedis := s.own(redisOwners)
 	checkWatchers := s.watch(slices.Concat(agentsVia[viaList], agentsVia[viaHAProxy]))
@@ -151,7 +172,7 @@ func (s *testbed) testFailover(routes []route, e nodeEvent) {
 	withProcessors(func(release func()) {
 		var checks sync.WaitGroup
 		defer checks.Wait()
-		checks.Go(func() { w.checkExclusion(time.Now().Add(lossTime + 5*time.Second)) })
+		checks.Go(func() { w.checkExclusion(time.Now().Add(exclusionTime)) })
 		failedOver := time.Now().Add(failoverTime)
 		s.cause(e.outage, victim)
 		time.AfterFunc(time.Until(failedOver), release)
@@ -207,6 +228,18 @@ func (s *testbed) cause(o outage, victim *netns.Host) {
 			s.must(s.server(node).Start(s.t.Context()))
 			time.Sleep(6 * time.Second)
 		}
+	case replaceInTurn:
+		// The victim's clients stay on it until all other addresses that they know are former ones.
+		for _, node := range slices.Backward(s.nodesFrom(victim)) {
+			s.replace(node)
+		}
+		time.Sleep(defaultTTL)
+	case replaceAndFreeze:
+		for _, node := range s.nodesFrom(victim)[1:] {
+			s.replace(node)
+		}
+		s.cause(freeze, victim)
+		time.Sleep(defaultTTL)
 	case stall:
 		s.stallAllNodes()
 	case stallAndHang:
@@ -229,6 +262,18 @@ func (s *testbed) cause(o outage, victim *netns.Host) {
 			s.must(peer.Drop(netns.From(victim)))
 		}
 	}
+}
+
+// replace restarts a node with a new address, as Kubernetes replaces a pod, and returns as soon as the
+// node is ready. The former address drops all packets, and stays in DNS for dnsLag.
+func (s *testbed) replace(node *netns.Host) {
+	began := time.Now()
+	s.network.SetDNSLag(dnsLag)
+	s.must(s.server(node).Terminate())
+	s.must(node.PowerOff())
+	s.must(node.ChangeAddr())
+	s.must(s.powerOn(s.t.Context(), node))
+	s.t.Logf("%s was ready with a new address after %v", node.Name, time.Since(began).Round(100*time.Millisecond))
 }
 
 // stallAllNodes pauses the whole cluster for as long as the manual allows with the default TTL.

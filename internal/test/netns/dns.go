@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"strings"
+	"time"
 
 	"golang.org/x/net/dns/dnsmessage"
 )
@@ -37,6 +39,24 @@ func (h *Host) ResolveTo(targets ...*Host) {
 	h.network.mu.Lock()
 	defer h.network.mu.Unlock()
 	h.resolvesTo = targets
+}
+
+// SetDNSLag makes the name servers report a host's former address for the given time after each later
+// call of [Host.ChangeAddr], as a DNS cache does.
+func (n *Network) SetDNSLag(lag time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.dnsLag = lag
+}
+
+// publishedAddr returns the address that the name servers report for h.
+func (h *Host) publishedAddr() netip.Addr {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	if time.Now().Before(h.cachedUntil) {
+		return address(h.cachedNumber)
+	}
+	return address(h.number)
 }
 
 func (h *Host) nameTargets() []*Host {
@@ -83,7 +103,7 @@ func (n *Network) resolve(query dnsmessage.Message) *dnsmessage.Message {
 		for _, target := range h.nameTargets() {
 			response.Answers = append(response.Answers, dnsmessage.Resource{
 				Header: dnsmessage.ResourceHeader{Name: question.Name, Class: dnsmessage.ClassINET},
-				Body:   &dnsmessage.AResource{A: target.Addr().As4()},
+				Body:   &dnsmessage.AResource{A: target.publishedAddr().As4()},
 			})
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os/exec"
 	"strings"
+	"time"
 )
 
 // Host is a simulated machine. It shares everything but its network with the real machine.
@@ -18,6 +19,10 @@ type Host struct {
 	number     int // the last byte of the host's address
 	space      *namespace
 	resolvesTo []*Host // see ResolveTo
+
+	// The name servers report the address with the number cachedNumber until cachedUntil.
+	cachedNumber int
+	cachedUntil  time.Time
 }
 
 // FullName returns the name under which the other hosts resolve h.
@@ -121,6 +126,7 @@ func (h *Host) ChangeAddr() error {
 	if h.network.assigned == maxAddresses {
 		return errors.New("the network has no unused address")
 	}
+	h.cachedNumber, h.cachedUntil = h.number, time.Now().Add(h.network.dnsLag)
 	h.network.assigned++
 	h.number = h.network.assigned
 	return nil

@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"time"
 )
 
 // Domain is the DNS domain of all hosts.
@@ -52,8 +53,9 @@ type Network struct {
 	bridge *namespace
 	hosts  []*Host
 
-	mu       sync.Mutex // also guards the mutable fields of each Host
-	assigned int        // number of addresses assigned so far
+	mu       sync.Mutex    // also guards the mutable fields of each Host
+	assigned int           // number of addresses assigned so far
+	dnsLag   time.Duration // see SetDNSLag
 }
 
 // New creates a network of hosts with the given names, which must be valid interface names. The
