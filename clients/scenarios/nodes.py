@@ -6,12 +6,16 @@ import socketserver
 import threading
 
 import network
-from tests.harness import shut_down
 
 HOST, PORT = "nodes.test", 3000
 
 # How long the name keeps its former addresses, like a DNS cache, in seconds.
 DNS_DELAY = 5.0
+
+
+def _shut_down(connection: socket.socket) -> None:
+    with contextlib.suppress(OSError):  # it may be closed already
+        connection.shutdown(socket.SHUT_RDWR)
 
 
 class Node:
@@ -23,8 +27,14 @@ class Node:
         self._silent = False
         self._connections: list[socket.socket] = []
         self._backlog: list[socket.socket] = []
+        serve = self._serve
+
+        class Handler(socketserver.BaseRequestHandler):
+            def handle(self) -> None:
+                serve(self.request)
+
         self._listener = socketserver.ThreadingTCPServer(
-            (address, PORT), lambda client, *_: self._serve(client)
+            (address, PORT), Handler
         )
         self._listener.daemon_threads = True
         self._listener.socket.listen(128)
@@ -45,7 +55,8 @@ class Node:
             self._backlog.append(filler)
 
     def disconnect(self) -> None:
-        shut_down(list(self._connections))
+        for connection in list(self._connections):
+            _shut_down(connection)
 
     def _serve(self, client: socket.socket) -> None:
         with socket.create_connection(("127.0.0.1", self._port)) as server:
@@ -63,7 +74,7 @@ class Node:
                 if not self._silent:
                     target.sendall(data)
         if not self._silent:
-            shut_down([target])
+            _shut_down(target)
 
 
 class Nodes:
