@@ -10,5 +10,7 @@
 // The last two conventions do not depend on the uid, so they also cover runs whose uid the user
 // chose. The Python and TypeScript clients implement the same conventions in _once.py and once.ts.
 //
+// A scheduled job says in the note of each done mark when its next success is due; see [DueNote].
+//
 // An operator dismisses the failures of a run key by briefly locking it with a [DismissalNote].
 package jobs

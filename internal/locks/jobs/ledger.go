@@ -32,13 +32,14 @@ type Gaps struct {
 // A full Ledger evicts the least recently active job of the largest class. A flood of jobs of one
 // class therefore leaves each other class at least a third of MaxKept.
 type Ledger struct {
-	mu       sync.Mutex
-	expected Expected
-	entries  map[jobID]*entry
-	classes  [classes]list.List // of *entry, least recently active first; without expected jobs
-	gaps     Gaps
-	open     int       // the sum of entry.recent
-	prunedAt time.Time // when old failures were last removed from all entries
+	mu        sync.Mutex
+	expected  Expected
+	entries   map[jobID]*entry
+	scheduled map[string]struct{} // the names of the entries that may be scheduled jobs
+	classes   [classes]list.List  // of *entry, least recently active first; without expected jobs
+	gaps      Gaps
+	open      int       // the sum of entry.recent
+	prunedAt  time.Time // when old failures were last removed from all entries
 }
 
 // Expect sets the expected jobs. It must be called before the first hold is added. A Since of zero
@@ -112,6 +113,7 @@ func (l *Ledger) Add(h holdfast.PastHold) {
 		}
 		e.queue = &l.classes[e.class()]
 		e.position = e.queue.PushBack(e)
+		l.trackSchedule(e)
 		l.evict()
 	}
 }
@@ -151,6 +153,7 @@ func (l *Ledger) evict() {
 	}
 	e := largest.Remove(largest.Front()).(*entry)
 	delete(l.entries, e.id)
+	delete(l.scheduled, e.id.name)
 	l.open -= e.recent()
 	if failure := e.unresolved(); failure != nil && failure.Until.After(l.gaps.Evicted) {
 		l.gaps.Evicted = failure.Until

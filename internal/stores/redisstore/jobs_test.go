@@ -1,6 +1,7 @@
 package redisstore
 
 import (
+	"fmt"
 	"maps"
 	"testing"
 	"time"
@@ -123,4 +124,37 @@ func TestDismissalReachesEveryServer(t *testing.T) {
 	lastRun(t, s, "report", holdfast.JobDismissed)
 	record(s, "web-1/8/once-c", jobs.StatusNote(3, ""))
 	lastRun(t, s, "report", holdfast.JobFailed)
+}
+
+func TestScheduledJobsAreMonitoredAcrossServers(t *testing.T) {
+	url := redistest.Start(t).URL()
+	s, other := openOver(t, url), openOver(t, url)
+	if summary, err := s.ExpectedJobs(t.Context()); err != nil || len(summary.Jobs) != 0 {
+		t.Fatalf("without jobs: got %+v, %v; want none", summary, err)
+	}
+	succeed := func(through *Store, job string, at, due time.Time) {
+		const uid = "web-1/7/once-a"
+		token := lock(t, through, uid, jobs.ScheduledKey(job, at), time.Hour)
+		mark := holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(token.Key + jobs.DoneSuffix), Exp: time.Hour, Note: jobs.DueNote(due, "")}
+		if _, err := through.Lock(t.Context(), mark); err != nil {
+			t.Fatal(err)
+		}
+		unlock(t, through, uid, token)
+	}
+	past, future := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	succeed(s, "missed", past, past)
+	succeed(s, "moved", past, past)
+	succeed(other, "moved", future, future)
+	for i := range maxScheduledMetrics {
+		succeed(s, fmt.Sprint("tenant/", i), past, future)
+	}
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		summary, err := s.ExpectedJobs(t.Context())
+		if err == nil && len(summary.Jobs) == maxScheduledMetrics && summary.Late == 1 && summary.Jobs[0].Name == "missed" {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf(`got %d jobs, %d of them late, and the error %v; want %d jobs, and only "missed" to be late`, len(summary.Jobs), summary.Late, err, maxScheduledMetrics)
+		}
+	}
 }

@@ -85,13 +85,9 @@ func (c *Jobs) requireOpenFailure(ctx context.Context, locks *client.Client, key
 // recordDismissal briefly locks key with a note that names the user. It does not wait for a run in
 // progress, because it would then also dismiss that run's failure before anyone has seen it.
 func (c *Jobs) recordDismissal(ctx context.Context, locks *client.Client, key string) error {
-	name := "user " + strconv.Itoa(os.Getuid())
-	if current, err := user.Current(); err == nil {
-		name = current.Username
-	}
 	uid := c.NewUID(strconv.Itoa(os.Getpid()))
 	grant, err := locks.Lock(ctx, holdfast.LockRequest{
-		UID: uid, Keys: holdfast.Keys(key), Exp: dismissalTTL, Note: connect.ShortNote(jobs.DismissalNote("by " + name)),
+		UID: uid, Keys: holdfast.Keys(key), Exp: dismissalTTL, Note: connect.ShortNote(jobs.DismissalNote("by " + operatorName())),
 	})
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked {
 		return exit.With(exit.NotAcquired, fmt.Sprintf("%q is locked, probably by a run in progress; nothing was dismissed, so try again when the key is free", key))
@@ -105,4 +101,12 @@ func (c *Jobs) recordDismissal(ctx context.Context, locks *client.Client, key st
 	// The grant has recorded the dismissal. If the unlock fails, the lock expires.
 	_, _ = locks.Unlock(ctx, holdfast.UnlockRequest{UID: uid, Tokens: grant.Tokens})
 	return nil
+}
+
+// operatorName returns the name of the user who runs this process, for a note.
+func operatorName() string {
+	if current, err := user.Current(); err == nil {
+		return current.Username
+	}
+	return "user " + strconv.Itoa(os.Getuid())
 }

@@ -64,3 +64,15 @@ func TestOutcomeAndTimeAreTheLastToBeShortened(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyScheduledJobsAddAColumnForTheDueTime(t *testing.T) {
+	success := holdfast.JobRun{Key: "report/1", Outcome: holdfast.JobSucceeded, Machine: "web-1", From: time.Now(), Until: time.Now()}
+	due := time.Now().Add(72 * time.Hour).Truncate(time.Second)
+	for prefix, want := range map[string]bool{"": true, "report/": false} {
+		job := holdfast.Job{Name: "report", Health: holdfast.HealthOK, Prefix: prefix, MaxAge: 72 * time.Hour, Due: due, Last: success, LastSuccess: &success}
+		screen := strings.Join(onTerminalOfWidth(t, 80, func() error { return new(Jobs).print([]holdfast.Job{job}) }), "\n")
+		if strings.Contains(screen, "NEXT DUE") != want || strings.Contains(screen, due.Format("01-02 15:04:05")) != want || strings.Contains(screen, " 3d") == want {
+			t.Errorf("got:\n%s\nwant the due time instead of the maximum age: %v", screen, want)
+		}
+	}
+}
