@@ -53,7 +53,7 @@ recipes() {
 
 recipes backup cron-jobs.md '\* \Kholdfast run -q .*'
 recipes backup cron-jobs.md "exec \Kholdfast run [^']*"
-recipes backup cron-jobs.md '\x60\Kholdfast run --collapse [^\x60]*'
+recipes backup ci-and-deployment-locks.md '\x60\Kholdfast run --collapse [^\x60]*'
 recipes backup job-monitoring.md '\* \Kholdfast jobs .*'
 recipes backup leader-election.md '\$ \Kholdfast run .*'
 recipes backup ci-and-deployment-locks.md 'holdfast run -k terraform[^\x60]*'
