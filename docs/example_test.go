@@ -110,7 +110,12 @@ func Example_webhook() {
 	defer stop()
 	receive := func(handle func(context.Context, []holdfast.Token) error) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
-			_, err := locks.Once(r.Context(), "event/"+r.Header.Get("Webhook-Id"), 24*time.Hour, handle)
+			id := r.Header.Get("Webhook-Id")
+			if id == "" {
+				http.Error(w, "the event has no ID", http.StatusBadRequest)
+				return
+			}
+			_, err := locks.Once(r.Context(), "event/"+id, 24*time.Hour, handle)
 			if err != nil {
 				http.Error(w, "deliver it again", http.StatusServiceUnavailable)
 			}
