@@ -38,7 +38,8 @@ await() {
 }
 
 # recipes TOKEN PAGE PATTERN runs each command that matches the pattern in a page. It fills in the
-# placeholders, and replaces the reader's programs with one that succeeds.
+# placeholders, and replaces the reader's programs with one that succeeds. A scheduled job runs for
+# a fixed Tuesday, so that the time of the test does not matter.
 recipes() {
 	local found command
 	if ! found=$(grep -oP "$3" "$docs/$2"); then
@@ -48,11 +49,12 @@ recipes() {
 	while read -r command; do
 		expect 0 "$1" "$command"
 	done < <(sort -u <<<"$found" | sed -E "s#[\\\\%]%#%#g; s#KEY#billing/2026-03-01#; s#PREFIX#billing/#
+		s#(-k \w+) --schedule#\1/2020-03-31T02:00Z --schedule#
 		s#/opt/\w+\.sh|\./[a-z.]+|terraform apply#$work/job#; s#locks\.backup#$work/&#")
 }
 
-recipes backup cron-jobs.md '\* \Kholdfast run -q .*'
-recipes backup cron-jobs.md "exec \Kholdfast run [^']*"
+recipes backup cron-jobs.md '[*\d] \Kholdfast run -q .*'
+recipes backup cron-jobs.md '^ExecStart=/usr/local/bin/\Kholdfast run .*'
 recipes backup ci-and-deployment-locks.md '\x60\Kholdfast run --collapse [^\x60]*'
 recipes backup job-monitoring.md '\* \Kholdfast jobs .*'
 recipes backup leader-election.md '\$ \Kholdfast run .*'
@@ -65,6 +67,7 @@ expect 1 backup "$run false"
 await 1 ops 'holdfast jobs --check'
 recipes ops job-monitoring.md '\$ \Kholdfast jobs --dismiss .*'
 await 0 ops 'holdfast jobs --check'
+recipes ops job-monitoring.md '\$ \Kholdfast jobs --retire .*'
 expect 0 ops "$run true"
 expect 0 ops 'holdfast check billing/2026-03-01/done'
 
