@@ -100,6 +100,7 @@ func simulate(t *testing.T, seed uint64, long time.Duration, did map[string]int,
 		did[what] += n
 	}
 	did["calls"] += len(history)
+	did["weighted grants"] += lincheck.WeightedGrants(history)
 	if len(problems) == 0 {
 		return nil
 	}
@@ -137,7 +138,7 @@ func inVirtualTime(t *testing.T, f func(*testing.T)) {
 // run lets clients work during faults, and then checks the state. When it returns, all goroutines of the world have ended.
 func (w *world) run(long time.Duration) []lincheck.Op {
 	record := lincheck.NewRecorder(func() int64 { return int64(time.Since(w.began)) }, nil)
-	work := &lincheck.Workload{Seed: w.seed, Name: "sim", Groups: 2, Owners: 3}
+	work := &lincheck.Workload{Seed: w.seed, Name: "sim", Groups: 2, Owners: 3, Weights: w.seed%2 == 1}
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		w.injectFaults(long)
