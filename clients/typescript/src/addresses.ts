@@ -46,6 +46,11 @@ export class HostName {
     await settled(done, undefined, Math.max(0, lookupGrace - elapsed(began)));
   }
 
+  /** The lookup that is still running, if any. It never rejects. */
+  get pending(): Promise<void> | undefined {
+    return this.#inFlight?.done;
+  }
+
   #start(): { done: Promise<void>; began: Instant } {
     this.#inFlight ??= { done: this.#query().finally(() => (this.#inFlight = undefined)), began: now() };
     return this.#inFlight;

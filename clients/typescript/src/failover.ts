@@ -42,6 +42,18 @@ export async function firstReachable(servers: readonly Server[]): Promise<Server
   return settled(racing, undefined, choiceTimeout).finally(() => ending.abort());
 }
 
+/**
+ * Waits for a slow lookup of the server's name, unless its last known address accepts or refuses a connection first. A former
+ * address may drop all packets.
+ */
+export async function untilAddressIsUsable(server: Server): Promise<void> {
+  const lookup = server.name?.pending;
+  if (!lookup) return;
+  const ending = new AbortController();
+  await settled(Promise.race([lookup, server.accepts(ending.signal)]), undefined, choiceTimeout);
+  ending.abort();
+}
+
 /** Returns one of `others` that responds while `suspect` has ignored a ping for at least `patience` ms. */
 export async function findReplacement(suspect: Server, others: readonly Server[], patience: number, outer: AbortSignal): Promise<Server | undefined> {
   const ending = new AbortController();

@@ -1,7 +1,7 @@
 import { settled } from "./abort.js";
 import { sleep } from "./clock.js";
 import { acceptsAgent } from "./exchange.js";
-import { findReplacement, firstReachable } from "./failover.js";
+import { findReplacement, firstReachable, untilAddressIsUsable } from "./failover.js";
 import { AnswerTimeout, type Failure } from "./failure.js";
 import type { Server } from "./server.js";
 
@@ -113,12 +113,10 @@ export class Servers {
     const isNew = this.#isNew;
     this.#isNew = false;
     await (isNew ? this.#resolveNames() : Promise.all(this.#given.map(async ({ name }) => name?.refresh())));
-    const list = this.#given.flatMap((given) => this.#at(given));
-    const begin = Math.max(0, list.indexOf(this.current));
-    this.#list = [...list.slice(begin), ...list.slice(0, begin)];
+    const list = this.#updateList();
     let chosen: Server | undefined;
     if (list.some(({ found }) => found)) {
-      chosen = await this.#ping();
+      chosen = await this.#pingAndFollowNames();
       // A wrapper of fetch may depend on an agent of its own, which the choice of an address overrides.
       if (!chosen && !this.#direct()) {
         this.#list = this.#given;
@@ -127,8 +125,29 @@ export class Servers {
     } else if (isNew && list.length > 1) {
       // Later failovers keep the order of the list: a server that is reachable may be unable to serve.
       chosen = await firstReachable(this.#list);
+    } else if (!isNew) {
+      await untilAddressIsUsable(list[0]!);
     }
     this.current = chosen ?? this.#list[0]!;
+  }
+
+  /** Rebuilds the list from the last known addresses, beginning with the current server, and returns it. */
+  #updateList(): readonly Server[] {
+    const list = this.#given.flatMap((given) => this.#at(given));
+    const begin = Math.max(0, list.indexOf(this.current));
+    this.#list = [...list.slice(begin), ...list.slice(0, begin)];
+    return this.#list;
+  }
+
+  /** Returns the first server that responds to a ping, including the servers that a slow lookup finds meanwhile. */
+  async #pingAndFollowNames(): Promise<Server | undefined> {
+    const known = this.#list;
+    const pinging = this.#ping();
+    const lookups = Promise.all(this.#given.map(async ({ name }) => name?.pending));
+    const early = await Promise.race([pinging, lookups.then(() => undefined)]);
+    if (early) return early;
+    const hasNew = this.#updateList().some((server) => !known.includes(server));
+    return hasNew ? this.#ping() : pinging;
   }
 
   /** Looks up all names for the first time, so that a slow lookup does not count against the timeout of a request. */

@@ -55,6 +55,23 @@ async function serveAt(t, addresses, ...args) {
   return { url: `http://locks.test:${common}`, at, token };
 }
 
+/** Makes an address ignore connection attempts, by filling the queue of a listener that never accepts. */
+async function dropConnections(t, address, port) {
+  const program = `require("net").createServer().listen({ host: "${address}", port: ${port}, backlog: 1 }, () => {
+    require("fs").writeSync(1, "ready");
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 120_000);
+    process.exit();
+  })`;
+  const listener = execFile(process.execPath, ["-e", program]);
+  t.after(() => listener.kill("SIGKILL"));
+  await once(listener.stdout, "data");
+  for (let i = 0; i < 2; i++) {
+    const socket = connect(port, address).on("error", () => {});
+    t.after(() => socket.destroy());
+    if (process.platform === "linux") await once(socket, "connect");
+  }
+}
+
 const [one, two, three] = ["127.0.0.2", "127.0.0.3", "127.0.0.4"];
 
 suite("addresses", { timeout: 120_000, skip }, () => {
@@ -158,6 +175,23 @@ suite("addresses", { timeout: 120_000, skip }, () => {
     at[two].stop(); // a connection that works would stay
     await until(() => holdfast.check("x").catch(({ message }) => message.includes("ENOTFOUND")));
   });
+
+  for (const [way, names] of Object.entries({ "one name": ["all"], "a list of names": ["first", "second"] })) {
+    test(`a failover uses the address that a slow lookup finds, with ${way}`, async (t) => {
+      const { url, at, token } = await serveAt(t, [one, three]);
+      await dropConnections(t, two, new URL(url).port);
+      let other = two;
+      t.mock.method(dns, "lookup", (host, _, callback) => {
+        const found = { "all.test": [one, other], "first.test": [one], "second.test": [other] }[host];
+        setTimeout(callback, 300, null, found.map((address) => ({ address, family: 4 })));
+      });
+      const holdfast = new Holdfast(names.map((name) => url.replace("locks", name)), { token, patience: 0 });
+      await holdfast.check("x");
+      other = three;
+      at[one].stop();
+      assert.equal(await holdfast.check("x"), false); // without patience, one attempt at the former address fails the call
+    });
+  }
 
   test("a wrapper of the global fetch sees every call, and the client still leaves a silent address", async (t) => {
     const { url, at, token } = await serveAt(t, [one, two]);
