@@ -107,6 +107,10 @@ class Name:
             return self._poll_until(_REFRESH_WAIT)
         return self._poll_until(_LOOKUP_TIMEOUT if needed else _FIRST_WAIT)
 
+    @property
+    def is_being_looked_up(self) -> bool:
+        return bool(self._began)
+
     def result(self) -> list[Any]:
         """Returns `found`, or raises the reason why it is empty."""
         if found := self.found:

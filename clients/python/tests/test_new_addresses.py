@@ -127,6 +127,17 @@ class NewAddressesTest(unittest.TestCase):
         self.addCleanup(expiry.cancel)
         self.call_promptly()
 
+    def test_former_address_is_left_when_a_slow_lookup_ends(self):
+        self.listed = [1]
+        self.call("get", "a")
+        self.responsive.clear()
+        self.listed = [2]
+        self.stop(1)
+        response = threading.Timer(1, self.responsive.set)
+        response.start()
+        self.addCleanup(response.cancel)
+        self.call_promptly()
+
     def test_known_address_is_used_while_the_name_server_hangs(self):
         self.call("get", "a")
         self.responsive.clear()
