@@ -29,7 +29,7 @@ func TestNestedRequestAddsTheWeightsOfItsOuterLocks(t *testing.T) {
 		"fits exactly":                 {[]step{{"a", 40, 64}, {"b", 24, 64}}, ""},
 		"two outer locks":              {[]step{{"a", 30, 64}, {"b", 30, 64}, {"c", 5, 64}}, holdfast.CodeDeadlock},
 		"unweighted inside a full one": {[]step{{"a", 64, 64}, {"b", 0, 64}}, holdfast.CodeDeadlock},
-		"no weights":                   {[]step{{"a", 0, 2}, {"b", 0, 2}, {"c", 0, 2}}, holdfast.CodeDeadlock},
+		"no weights":                   {[]step{{"a", 0, 2}, {"b", 0, 2}, {"c", 0, 2}}, holdfast.CodeLocked},
 		"no limit":                     {[]step{{"a", 64, 64}, {"b", 0, 0}}, ""},
 		"an owner counts once":         {[]step{{"a", 30, 64}, {"a", 30, 64}, {"b", 30, 64}}, ""},
 		"a holder needs no permits":    {[]step{{"a", 40, 64}, {"b", 40, 100}, {"a", 40, 64}}, ""},

@@ -46,6 +46,16 @@ suite("weights", { timeout: 120_000 }, () => {
     );
   });
 
+  test("are needed before nested locks that fill a semaphore count as a deadlock", async (t) => {
+    const holdfast = new Holdfast((await serve(t)).url);
+    const options = { ...long, mode: "shared", limit: 2 };
+    await holdfast.withLock("cpu", options, (signal) =>
+      holdfast.withLock("cpu", { ...options, signal }, (signal) =>
+        assert.rejects(holdfast.hold("cpu", { ...options, signal, wait: 100 }), { code: "locked" }),
+      ),
+    );
+  });
+
   test("of nested locks with one uid count once", async (t) => {
     const holdfast = new Holdfast((await serve(t)).url);
     const options = { ...long, uid: "me" };
