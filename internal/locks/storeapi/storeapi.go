@@ -104,7 +104,7 @@ const (
 // DefaultGracePeriod is how long a queue position stays reserved for a client that may reconnect.
 // It is the default of --keep-places. The Redis store ignores that flag and always uses this value.
 //
-// The manual quotes the value, chiefly in docs/locks-and-leases.md and redis-backend.md.
+// The manual quotes the value, chiefly in docs/failure-modes.md and redis-backend.md.
 const DefaultGracePeriod = 5 * time.Second
 
 // ErrMayReconnect is a cancellation cause for the context of a Lock call. It tells the store that
