@@ -1,3 +1,5 @@
+# The variable servers is a list of process IDs.
+# shellcheck shell=bash disable=SC2086
 # Replace the local cluster with that of high-availability.md, and let n2 lose its disk. Each machine
 # has its own loopback address, and a directory that stands in for /.
 kill $servers 2>&1
@@ -10,7 +12,8 @@ holdfast cert peer --dir peers peer 127.0.0.1 127.0.0.2 127.0.0.3
 holdfast token new --auth-file auth.json --grant '=list,admin' ops >ops.token
 holdfast token new --auth-file auth.json --grant '=list' node >node.token
 export HOLDFAST_SERVER=https://127.0.0.1:3000,https://127.0.0.2:3000,https://127.0.0.3:3000
-export HOLDFAST_CA=$PWD/api/ca.pem HOLDFAST_TOKEN=$(cat ops.token)
+HOLDFAST_CA=$PWD/api/ca.pem HOLDFAST_TOKEN=$(cat ops.token)
+export HOLDFAST_CA HOLDFAST_TOKEN
 
 # start_service NODE starts a node from its settings file, with loopback addresses for the host names.
 peer=127.0.0.1:7000
