@@ -52,6 +52,10 @@ func (o *owner) takePermitsRepeatedly(ctx context.Context) {
 		cancel()
 		if err == nil {
 			o.usePermits(ctx, req, grant)
+		} else if holdfast.ErrorCode(err) == holdfast.CodeUnavailable {
+			// Each request with an unknown outcome slows down the search for an order, and a long
+			// outage would leave thousands of them.
+			pause(ctx, o.ms(100, 400))
 		}
 	}
 }
