@@ -22,10 +22,10 @@ const (
 )
 
 // allowForCutOff postpones the retry timeout if the failed attempt, which started at began, was
-// waiting at a node when that node was cut off. The extra time ends at waitUntil at the latest.
+// waiting at a node when that node was cut off. The extra time ends at waitUntil at the latest. Call
+// it only for the first failure of an outage, so that slow rejections cannot keep adding time.
 func (r *retries) allowForCutOff(failed *failure, began, waitUntil time.Time) {
-	// A node that has used up its own retries sends Retry-After.
-	rejectedEarly := failed.Code == holdfast.CodeUnavailable && failed.RetryAfter == 0 && strings.HasPrefix(failed.Message, "there is no leader")
+	rejectedEarly := failed.Code == holdfast.CodeUnavailable && strings.HasPrefix(failed.Message, "there is no leader")
 	now := monotonic.Now()
 	if rejectedEarly && r.timeout > 0 && now.Sub(began) >= cutOffDetection && waitUntil.After(now) {
 		r.began = now.Add(min(cutOffAllowance, waitUntil.Sub(now)))
