@@ -34,24 +34,16 @@ export async function untilDown(failover: Failover, { every, patience }: { every
   return false;
 }
 
-/** Returns the first server that accepts a connection, without waiting long for a dead machine. */
-export async function firstReachable(servers: readonly Server[]): Promise<Server | undefined> {
+/**
+ * Returns the first server that accepts a connection, without waiting long for a dead machine. It gives up when `until`
+ * resolves.
+ */
+export async function firstReachable(servers: readonly Server[], until?: Promise<void>): Promise<Server | undefined> {
   const ending = new AbortController();
   const { signal } = ending;
   const racing = race(servers, (server) => server.accepts(signal), connectHeadStart, signal);
-  return settled(racing, undefined, choiceTimeout).finally(() => ending.abort());
-}
-
-/**
- * Waits for a slow lookup of the server's name, unless its last known address accepts or refuses a connection first. A former
- * address may drop all packets.
- */
-export async function untilAddressIsUsable(server: Server): Promise<void> {
-  const lookup = server.name?.pending;
-  if (!lookup) return;
-  const ending = new AbortController();
-  await settled(Promise.race([lookup, server.accepts(ending.signal)]), undefined, choiceTimeout);
-  ending.abort();
+  const first = until ? Promise.race([racing, until.then(() => undefined)]) : racing;
+  return settled(first, undefined, choiceTimeout).finally(() => ending.abort());
 }
 
 /** Returns one of `others` that responds while `suspect` has ignored a ping for at least `patience` ms. */

@@ -1,7 +1,7 @@
 import { settled } from "./abort.js";
 import { sleep } from "./clock.js";
 import { acceptsAgent } from "./exchange.js";
-import { findReplacement, firstReachable, untilAddressIsUsable } from "./failover.js";
+import { findReplacement, firstReachable } from "./failover.js";
 import { AnswerTimeout, type Failure } from "./failure.js";
 import type { Server } from "./server.js";
 
@@ -125,8 +125,9 @@ export class Servers {
     } else if (isNew && list.length > 1) {
       // Later failovers keep the order of the list: a server that is reachable may be unable to serve.
       chosen = await firstReachable(this.#list);
-    } else if (!isNew) {
-      await untilAddressIsUsable(list[0]!);
+    } else if (!isNew && list[0]!.name?.pending) {
+      // The lookup is slow, and the last known address may be a former one that drops all packets.
+      chosen = await firstReachable(list, list[0]!.name.pending);
     }
     this.current = chosen ?? this.#list[0]!;
   }

@@ -193,6 +193,19 @@ suite("addresses", { timeout: 120_000, skip }, () => {
     });
   }
 
+  test("a failover passes a dead address while lookups hang", async (t) => {
+    const { url, at, token } = await serveAt(t, [one, three]);
+    await dropConnections(t, two, new URL(url).port);
+    const addresses = { "first.test": one, "second.test": two, "third.test": three };
+    const { mock } = t.mock.method(dns, "lookup", (host, _, callback) => setImmediate(callback, null, [{ address: addresses[host], family: 4 }]));
+    const holdfast = new Holdfast(Object.keys(addresses).map((name) => url.replace("locks.test", name)), { token });
+    await holdfast.check("x");
+    mock.mockImplementation(() => {});
+    at[one].stop();
+    // An attempt at the dead address would take 5 s.
+    assert.equal(await holdfast.check("x", { signal: AbortSignal.timeout(4_900) }), false);
+  });
+
   test("a wrapper of the global fetch sees every call, and the client still leaves a silent address", async (t) => {
     const { url, at, token } = await serveAt(t, [one, two]);
     resolve(t, [one, two]);
