@@ -109,6 +109,18 @@ class CertificatesTest(unittest.TestCase):
         self.accept_only("new")
         self.connect()
 
+    def test_invalid_files_are_not_loaded_for_every_connection(self):
+        self.write("key.pem", self.read("new/new-key.pem"))
+        with (
+            mock.patch("holdfast_lock._certificates._RETRY_INTERVAL", 600),
+            mock.patch.object(
+                ssl, "create_default_context", wraps=ssl.create_default_context
+            ) as load,
+        ):
+            for _ in range(3):
+                self.connect()
+        self.assertEqual(load.call_count, 1)
+
     def test_invalid_files_are_an_error_for_a_new_client(self):
         self.write("key.pem", self.read("new/new-key.pem"))
         os.utime(self.own / "key.pem", (1, 1))
