@@ -47,6 +47,25 @@ func (m Monitored) Prefixes() []string {
 	return prefixes
 }
 
+// Review learns from a summary which of the jobs that may be scheduled really are. The others would
+// otherwise be scanned for every scrape until their first done mark ends. The summary must not be
+// limited to a prefix, because such a summary may omit a job's due time.
+func (l *Ledger) Review(summary []holdfast.Job) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range summary {
+		job := &summary[i]
+		e := l.entries[jobID{name: job.Name}]
+		if e == nil || e.unlocked == nil || job.Prefix != "" {
+			continue
+		}
+		if job.Last.Outcome == holdfast.JobSucceeded && job.Last.Key == e.unlocked.Key && hasScheduledKey(e.unlocked) {
+			e.lacksDueTime = job.Due.IsZero()
+			l.trackSchedule(e)
+		}
+	}
+}
+
 // trackSchedule updates l.scheduled after e, which is not an expected job, has changed.
 func (l *Ledger) trackSchedule(e *entry) {
 	if !e.mayBeScheduled() {
@@ -65,8 +84,9 @@ func (e *entry) mayBeScheduled() bool {
 	if e.mark != nil && strings.HasPrefix(e.mark.Note, dueBy) {
 		return true
 	}
-	// An ended mark with such a key and no due time shows that the user composes these keys.
-	return isNewer(e.unlocked, e.mark) && hasScheduledKey(e.unlocked) && (e.mark == nil || !hasScheduledKey(e.mark))
+	// A mark with such a key and no due time shows that the user composes these keys.
+	composed := e.lacksDueTime || e.mark != nil && hasScheduledKey(e.mark)
+	return isNewer(e.unlocked, e.mark) && hasScheduledKey(e.unlocked) && !composed
 }
 
 // hasScheduledKey reports whether h is the run or the done mark of a [ScheduledKey].

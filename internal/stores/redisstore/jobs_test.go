@@ -158,3 +158,19 @@ func TestScheduledJobsAreMonitoredAcrossServers(t *testing.T) {
 		}
 	}
 }
+
+// The key of such a job has the form that --schedule uses, but its done mark has no due time.
+func TestScrapesStopReadingAJobThatIsNotScheduled(t *testing.T) {
+	s := openOver(t, redistest.Start(t).URL())
+	const uid = "web-1/7/once-a"
+	token := lock(t, s, uid, jobs.ScheduledKey("report", time.Now()), time.Hour)
+	lock(t, s, uid, token.Key+jobs.DoneSuffix, time.Hour)
+	unlock(t, s, uid, token)
+	lastRun(t, s, "report", holdfast.JobSucceeded)
+	if _, err := s.ExpectedJobs(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if summary, err := s.ExpectedJobs(t.Context()); err != nil || len(summary.Jobs) != 0 {
+		t.Errorf("second scrape: got %+v, %v; want no jobs", summary.Jobs, err)
+	}
+}
