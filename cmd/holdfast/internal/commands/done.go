@@ -57,8 +57,12 @@ func explainFailure(ctx context.Context, locks *client.Client, key string) bool 
 	if h.End == "" || !jobs.RecordsFailure(h.Note) {
 		return false
 	}
-	say("the job %q was run by %q from %s to %s, and %s; the next machine that starts it will run it again",
-		key, h.UID, localTime(h.From), localTime(h.Until), output.Printable(h.Note))
+	remedy := "the next machine that starts it will run it again"
+	if _, isScheduledRun := jobs.ScheduledTime(key); isScheduledRun {
+		remedy = "to rerun it, use the job's usual command with -k and this key"
+	}
+	say("the job %q was run by %q from %s to %s, and %s; %s",
+		key, h.UID, localTime(h.From), localTime(h.Until), output.Printable(h.Note), remedy)
 	return true
 }
 
