@@ -59,7 +59,7 @@ local function transact()
     if h and ending ~= '' then
       answer[#answer + 1] = inlineHold(h)
       release(k, h, 'released')
-      setReturned(owner, name, version) -- see confirm.lua
+      setReturned(owner, name, 'transact ' .. version) -- for confirm.lua; this is not its owner's unlock
     elseif h and (new ~= '' or exp > 0) then
       if exp > 0 and now + exp * 1000 < h.deadline then shortened[#shortened + 1] = i - 1 end
       extend(k, h, math.max(exp, 1), new)
