@@ -3,6 +3,7 @@ package faults
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -18,8 +19,17 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// These tests check that a server up to 1.3 never counts a weight as 1. They apply only while the
-// previous release is such a server.
+// These tests check that a server up to 1.3 never counts a weight as 1.
+
+var beforeWeights = flag.String("before-weights", "", "the binary of version 1.3, as script/test-upgrade.sh builds it")
+
+// weightPrograms returns the binaries of version 1.3 and of this checkout.
+func weightPrograms(t *testing.T) (older, newer string) {
+	if *beforeWeights == "" {
+		t.Skip("this test needs version 1.3; run it with: make test-upgrade")
+	}
+	return *beforeWeights, programToTest(t)
+}
 
 // ramPermits returns a request for some of the 64 permits of the key ram.
 func ramPermits(uid string, weight int32) holdfast.LockRequest {
@@ -65,7 +75,7 @@ func wantWeightRejected(t *testing.T, via *client.Client, code holdfast.Code, re
 }
 
 func TestUpgradeOfClusterToWeights(t *testing.T) {
-	older, newer := upgradePrograms(t)
+	older, newer := weightPrograms(t)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -115,7 +125,7 @@ func TestUpgradeOfClusterToWeights(t *testing.T) {
 	_, err = d.run("backup --output weighted --server " + d.Servers[0])
 	must(err)
 	if _, err := (Site{Program: older, Dir: d.Dir}).run("restore weighted --data-dir restored"); !strings.Contains(fmt.Sprint(err), "newer version") {
-		t.Errorf("the previous release restores a backup with a weight: got %v, want an error about a newer version", err)
+		t.Errorf("version 1.3 restores a backup with a weight: got %v, want an error about a newer version", err)
 	}
 
 	must(last.Terminate())
@@ -124,13 +134,12 @@ func TestUpgradeOfClusterToWeights(t *testing.T) {
 	err = last.Start(t.Context())
 	log, readErr := os.ReadFile(last.Log())
 	if err == nil || !strings.Contains(string(log), "newer version") {
-		t.Errorf("the previous release starts on level 5: got %v, want an error about a newer version in %s", errors.Join(err, readErr), last.Log())
+		t.Errorf("version 1.3 starts on level 5: got %v, want an error about a newer version in %s", errors.Join(err, readErr), last.Log())
 	}
 	replace(last, newer)
 }
 
-// mixedServers is a server of the previous release and a current one, which reach one Redis through
-// a proxy.
+// mixedServers is a server of version 1.3 and a current one, which reach one Redis through a proxy.
 type mixedServers struct {
 	t            *testing.T
 	redis        *redistest.Server
@@ -150,7 +159,7 @@ type mixedServer struct {
 // startMixedServers starts the older server first, so that its lease script is in charge, as after a
 // rolling upgrade.
 func startMixedServers(t *testing.T) *mixedServers {
-	older, newer := upgradePrograms(t)
+	older, newer := weightPrograms(t)
 	needs.Program(t, "redis-server", "redis-server")
 	m := &mixedServers{t: t, redis: redistest.Start(t)}
 	m.proxy = redistest.NewProxy(t, m.redis)
@@ -319,7 +328,7 @@ func (m *mixedServers) pauseOlder() {
 }
 
 func TestUpgradeOnRedisToWeights(t *testing.T) {
-	upgradePrograms(t)
+	weightPrograms(t)
 	run := func(name string, scenario func(m *mixedServers)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
