@@ -9,6 +9,7 @@ import (
 	"holdfast/client"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/platform/timing"
+	"holdfast/internal/wire/messages"
 )
 
 // cutOffStore is a store that is cut off from its cluster until a given time. It rejects a request
@@ -28,7 +29,7 @@ func (s cutOffStore) Lock(ctx context.Context, req holdfast.LockRequest) (holdfa
 		return s.Store.Lock(ctx, req)
 	}
 	timing.Sleep(ctx, s.rejectsAfter())
-	return holdfast.Grant{}, holdfast.Unavailable(nil, "there is no leader at the moment")
+	return holdfast.Grant{}, messages.NoLeader()
 }
 
 func TestWaiterOutlastsACutOffOfAllNodes(t *testing.T) {

@@ -1,11 +1,10 @@
 package rpc
 
 import (
-	"strings"
 	"time"
 
-	"holdfast"
 	"holdfast/internal/platform/monotonic"
+	"holdfast/internal/wire/messages"
 )
 
 // A node that is cut off from its cluster keeps a waiting request for several seconds, in case the
@@ -25,7 +24,7 @@ const (
 // waiting at a node when that node was cut off. The extra time ends at waitUntil at the latest. Call
 // it only for the first failure of an outage, so that slow rejections cannot keep adding time.
 func (r *retries) allowForCutOff(failed *failure, began, waitUntil time.Time) {
-	rejectedEarly := failed.Code == holdfast.CodeUnavailable && strings.HasPrefix(failed.Message, "there is no leader")
+	rejectedEarly := messages.IsNoLeader(failed.Error)
 	now := monotonic.Now()
 	if rejectedEarly && r.timeout > 0 && now.Sub(began) >= cutOffDetection && waitUntil.After(now) {
 		r.began = now.Add(min(cutOffAllowance, waitUntil.Sub(now)))

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"holdfast"
 	"holdfast/internal/wire"
+	"holdfast/internal/wire/messages"
 )
 
 // errSilent is the cause of a failure when a server has sent nothing for too long.
@@ -30,9 +30,9 @@ func noResponse(server *url.URL, cause error) *failure {
 	if known != "" {
 		why = known
 	} else if strings.Contains(why, "refused") {
-		why += "; is it running there (holdfast serve)?"
+		why += messages.IsItRunning
 	}
-	e := holdfast.Unavailable(cause, "%s does not answer: %s", server.Host, why)
+	e := messages.NoResponse(cause, server.Host, why)
 	e.RetryAfter = 0
 	// If the dial failed, the server cannot have received the request.
 	op, ok := errors.AsType[*net.OpError](cause)
@@ -53,7 +53,7 @@ func failureFromResponse(server *url.URL, call *Call, response *http.Response, b
 // awaitsWeights reports whether the service cannot grant its first weighted lock yet, because a node
 // is down or runs an earlier version.
 func (f *failure) awaitsWeights() bool {
-	return f.Code == holdfast.CodeUnavailable && strings.HasPrefix(f.Message, "weight: ")
+	return messages.IsWeightsUnavailable(f.Error)
 }
 
 // failureFromStatus decodes an error response. A body that is not a lock server's error yields an
@@ -63,12 +63,12 @@ func failureFromStatus(server *url.URL, status int, retryAfter int64, body []byt
 	if !isServiceError(status, e) {
 		return unexpectedResponse(server, status, body).withRetryAfter(retryAfter)
 	}
-	if e.Code == holdfast.CodeInvalid && strings.HasPrefix(e.Message, "unknown ") {
+	if messages.IsUnknownName(e) {
 		e.Message += "; if the server is older than this client, upgrade it"
 	}
 	// During a rolling change to TLS or to new access tokens, another server may still accept the
 	// client.
-	denied := status == http.StatusUnauthorized || status == http.StatusBadRequest && strings.Contains(e.Message, "this port speaks TLS")
+	denied := status == http.StatusUnauthorized || status == http.StatusBadRequest && messages.IsTLSRequired(e)
 	failed := &failure{Error: e, retry: e.Busy || status >= http.StatusInternalServerError || denied, accessDenied: denied}
 	if failed.awaitsWeights() {
 		// The server is healthy, and the others would respond in the same way or not know weights.

@@ -10,6 +10,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/wire/messages"
 )
 
 // Guard wraps store to check the caller's permissions before each call. The context must carry the
@@ -262,14 +263,14 @@ func (e *entry) may(verb Verbs, key string) error {
 	if e.grants.allow(verb, key) {
 		return nil
 	}
-	return forbidden("key %q: %q has no permission to %s it", key, e.Name, strings.Join(verb.Words(), " or "))
+	return messages.KeyForbidden(key, e.Name, strings.Join(verb.Words(), " or "))
 }
 
 func (e *entry) mayUse(uid string) error {
 	if strings.HasPrefix(uid, e.UID) {
 		return nil
 	}
-	return forbidden("uid %q: %q may only use uids that begin with %q, and each owner needs its own", uid, e.Name, e.UID)
+	return messages.UIDForbidden(uid, e.Name, e.UID)
 }
 
 func (e *entry) usableUIDs(uids []string) []string {

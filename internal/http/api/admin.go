@@ -10,6 +10,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/wire"
+	"holdfast/internal/wire/messages"
 )
 
 // Cluster is the administrative interface of the cluster that a server belongs to.
@@ -76,7 +77,7 @@ func (h *Handler) changeCluster(x *exchange, action, node string, do func(contex
 
 func (h *Handler) requireCluster() error {
 	if h.options.Cluster == nil {
-		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this server is not a node of a cluster: it was started without --node-id and --peer-addr"}
+		return messages.MissingFeature("server is not a node of a cluster: it was started without --node-id and --peer-addr")
 	}
 	return nil
 }
@@ -96,7 +97,7 @@ var typeBytes = []string{"application/octet-stream"}
 // a checksum so that truncation can be detected.
 func (h *Handler) backup(x *exchange) error {
 	if h.options.Backup == nil {
-		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this store has no state to back up"}
+		return messages.MissingFeature("store has no state to back up")
 	}
 	reason, err := x.reason()
 	if err != nil {

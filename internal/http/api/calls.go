@@ -11,6 +11,7 @@ import (
 	"holdfast/internal/http/calls"
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/wire"
+	"holdfast/internal/wire/messages"
 )
 
 // typicalResponse is a size in bytes that is enough for the response to most calls.
@@ -174,7 +175,7 @@ func (x *exchange) mayForce() wire.MayForce {
 // count handles GET /count.
 func (h *Handler) count(x *exchange) error {
 	if h.options.Count == nil {
-		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this store does not support counting"}
+		return messages.MissingFeature("store does not support counting")
 	}
 	count, err := h.options.Count(x.request.Context())
 	if err != nil {

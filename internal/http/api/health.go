@@ -7,6 +7,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/platform/stats"
+	"holdfast/internal/wire/messages"
 )
 
 // ping handles GET /ping.
@@ -45,13 +46,13 @@ func (h *Handler) readyz(x *exchange) error {
 func (h *Handler) notReady(x *exchange, err error) error {
 	if h.options.Keyring != nil {
 		if _, unknown := h.authenticate(x); unknown != nil {
-			return holdfast.Unavailable(err, "not ready: see the server log for the reason")
+			return messages.NotReady(err, "see the server log for the reason")
 		}
 	}
 	if e, ok := errors.AsType[*holdfast.Error](err); ok && e.Code == holdfast.CodeUnavailable {
 		return e
 	}
-	return holdfast.Unavailable(err, "not ready: %v", err)
+	return messages.NotReady(err, err.Error())
 }
 
 // Stats is a snapshot of a Handler's request metrics.

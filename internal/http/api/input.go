@@ -15,6 +15,7 @@ import (
 	"holdfast/internal/http/calls"
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/platform/httpbody"
+	"holdfast/internal/wire/messages"
 )
 
 // MaxBody is the maximum size of a request body in bytes.
@@ -86,7 +87,7 @@ func (x *exchange) readQuery(allowed []string) error {
 	for name, list := range values {
 		switch {
 		case !slices.Contains(allowed, name):
-			return holdfast.Invalid("unknown query parameter %.64q", name)
+			return messages.UnknownParameter(name)
 		case len(list) > 1:
 			return holdfast.Invalid("query parameter %q is given twice", name)
 		case !utf8.ValidString(list[0]):

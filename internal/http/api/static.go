@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"holdfast"
 	"holdfast/internal/http/ui"
+	"holdfast/internal/wire/messages"
 )
 
 // introduction is the response to GET / for clients other than browsers, such as curl.
@@ -39,7 +39,7 @@ func (h *Handler) asset(x *exchange) error { return x.file(x.key) }
 func (x *exchange) file(name string) error {
 	file, ok := ui.Files[name]
 	if !ok {
-		return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: the web UI has no such file"}
+		return messages.NoRoute("the web UI has no such file")
 	}
 	header := x.writer.Header()
 	maps.Copy(header, ui.Header)

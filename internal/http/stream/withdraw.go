@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"holdfast"
 	"holdfast/internal/http/calls"
 	"holdfast/internal/http/withdrawal"
 	"holdfast/internal/wire"
+	"holdfast/internal/wire/messages"
 )
 
 // A client can give a lock request a withdrawal ID, and use it to withdraw the request over HTTP
@@ -19,7 +19,7 @@ func (s *Stream) beginCall(ctx context.Context, call *wire.Request, out []byte) 
 		return s.server.options.Calls.Begin(ctx, &s.bound, call, out)
 	}
 	if s.server.options.Requests == nil {
-		return out, calls.Pending{}, holdfast.Invalid(`unknown field "request"`)
+		return out, calls.Pending{}, messages.UnknownField("", `"request"`, "")
 	}
 	request, err := s.server.options.Requests.BeginFast(withdrawal.ID{UID: call.UID, Request: call.RequestID}, call.Keys)
 	if err != nil {

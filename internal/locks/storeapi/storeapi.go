@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/wire/messages"
 )
 
 // Store extends [holdfast.Service] with the operations that only a server needs. Every store
@@ -121,7 +122,7 @@ func HadNoEffect(err error) bool {
 
 // ErrNoHistory returns the error for a history request to a store whose history is disabled.
 func ErrNoHistory() error {
-	return &holdfast.Error{Code: holdfast.CodeNotFound, Message: "path: this server keeps no history"}
+	return messages.MissingFeature("server keeps no history")
 }
 
 // CombineHandlers returns an announcement handler that passes each message to both of the given

@@ -11,6 +11,7 @@ import (
 	"holdfast"
 	"holdfast/internal/stores/raftstore/peers"
 	"holdfast/internal/stores/raftstore/raftfix"
+	"holdfast/internal/wire/messages"
 )
 
 // Cluster returns the members known to this node and queries each for its state. On a single node
@@ -84,7 +85,7 @@ func (l LocalLeader) Cluster(ctx context.Context) (holdfast.Cluster, error) { re
 func (l LocalLeader) StepDown(ctx context.Context) error {
 	switch {
 	case !l.s.leading.Load():
-		return errNoLeader()
+		return messages.NoLeader()
 	case l.s.peers == nil:
 		return errNoCluster
 	}

@@ -20,6 +20,7 @@ import (
 	"holdfast/internal/stores/raftstore/peers"
 	"holdfast/internal/test/freeport"
 	"holdfast/internal/test/needs"
+	"holdfast/internal/wire/messages"
 )
 
 // node is a node of a cluster in this process. It serves its API on a port.
@@ -450,7 +451,7 @@ func TestUnknownOutcomeStaysUnknownWhenNodeStops(t *testing.T) {
 			return 0, errUnknown(nil, "it may have happened")
 		}
 		s.route.close()
-		return 0, errNoLeader()
+		return 0, messages.NoLeader()
 	})
 	refusal, ok := errors.AsType[*holdfast.Error](err)
 	if !ok || attempts != 2 || !refusal.OutcomeUnknown {

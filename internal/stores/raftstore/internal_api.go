@@ -13,6 +13,7 @@ import (
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/wire"
+	"holdfast/internal/wire/messages"
 )
 
 // HTTP paths that only other nodes call. They are not part of the public API.
@@ -63,7 +64,7 @@ func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Conte
 		case err != nil:
 			err = holdfast.Invalid("%s: %v", name, err)
 		case !l.s.leading.Load():
-			err = errNoLeader()
+			err = messages.NoLeader()
 		default:
 			response, err = call(r.Context(), request)
 		}
@@ -95,7 +96,7 @@ func (l *nodeClient) post(ctx context.Context, path string, body any) (data []by
 		data, err = io.ReadAll(response.Body)
 	}
 	if err != nil {
-		apiErr := holdfast.Unavailable(err, "the other node does not answer: %v", err)
+		apiErr := messages.NoResponse(err, "the other node", err.Error())
 		op, ok := errors.AsType[*net.OpError](err)
 		apiErr.OutcomeUnknown = !ok || op.Op != "dial"
 		return nil, 0, apiErr

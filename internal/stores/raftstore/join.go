@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/platform/timing"
 	"holdfast/internal/stores/raftstore/disk"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/wire/messages"
 )
 
 // A node with an empty disk may be a former member that has lost its data. Such a node has
@@ -161,13 +162,13 @@ func (m *membership) joinTargets() ([]raft.ServerAddress, error) {
 	if leader, _ := m.store.raft.LeaderWithID(); leader != "" && (m.enableElections() || m.store.options.Node.Join == nil) {
 		return []raft.ServerAddress{leader}, nil
 	}
-	err := error(errNoLeader())
+	err := error(messages.NoLeader())
 	if m.store.options.Node.Join != nil {
 		ctx, cancel := context.WithTimeout(m.store.ctx, peers.Timeout)
 		defer cancel()
 		var c holdfast.Cluster
 		if c, err = m.store.options.Node.Join.Cluster(ctx); err == nil {
-			err = errNoLeader()
+			err = messages.NoLeader()
 		}
 		for _, node := range c.Nodes {
 			if node.ID == c.Leader {

@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/hashicorp/raft"
 
 	"holdfast"
 	"holdfast/internal/locks/engine"
-	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/wire/messages"
 )
 
 // Nodes are upgraded one at a time, and all of them apply the same log. The log must therefore
@@ -58,7 +57,7 @@ func (s *Store) raiseLevel(ctx context.Context, cmd table.Command) (engine.Resul
 	// concurrent calls of raiseLevel run one at a time.
 	free := s.members.lock()
 	if free == nil {
-		return engine.Result{}, errNoLeader()
+		return engine.Result{}, messages.NoLeader()
 	}
 	defer free()
 	if s.engine.Level() >= cmd.Level {
@@ -108,7 +107,7 @@ func (s *Store) checkMembers(ctx context.Context, level table.Level) *levelObsta
 // err returns the error for the request that needs the level.
 func (o *levelObstacle) err() error {
 	if o.level == table.Level5 {
-		return storeapi.WeightsUnavailable("every node to be reachable and", o.reason)
+		return messages.WeightsUnavailable("every node to be reachable and", o.reason)
 	}
 	return holdfast.Unavailable(nil, "%s", o.reason)
 }
@@ -118,7 +117,7 @@ func (o *levelObstacle) err() error {
 // errors are returned unchanged.
 func explainUnknownWeight(leader raft.ServerAddress, err error) error {
 	e, ok := errors.AsType[*holdfast.Error](err)
-	if !ok || e.Code != holdfast.CodeInvalid || !strings.HasSuffix(e.Message, `unknown field "weight"`) {
+	if !ok || !messages.IsUnknownWeight(e) {
 		return err
 	}
 	id, _ := peers.SplitAddress(leader)

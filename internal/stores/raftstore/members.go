@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/platform/logs"
 	"holdfast/internal/stores/raftstore/disk"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/wire/messages"
 )
 
 // changeTimeout limits how long Raft may take to start a membership change.
@@ -127,13 +128,13 @@ func (s *Store) RemoveNode(ctx context.Context, id string) error {
 func (l LocalLeader) RemoveNode(ctx context.Context, id string) error {
 	switch {
 	case !l.s.leading.Load():
-		return errNoLeader()
+		return messages.NoLeader()
 	case l.s.peers == nil:
 		return errNoCluster
 	}
 	free := l.s.members.lock()
 	if free == nil {
-		return errNoLeader()
+		return messages.NoLeader()
 	}
 	defer free()
 	if _, in := l.s.members.member(id); !in {
@@ -146,7 +147,7 @@ func (l LocalLeader) RemoveNode(ctx context.Context, id string) error {
 		if err := l.StepDown(ctx); err != nil {
 			return err
 		}
-		return errNoLeader()
+		return messages.NoLeader()
 	}
 	if err := l.s.members.checkMajorityWithout(ctx, id); err != nil {
 		return err
@@ -189,7 +190,7 @@ func membershipError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, raft.ErrNotLeader):
-		return errNoLeader()
+		return messages.NoLeader()
 	}
 	return errUnknown(err, "the members may not have been changed: %v", err)
 }

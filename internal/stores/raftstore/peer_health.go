@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/platform/lists"
 	"holdfast/internal/platform/timing"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/wire/messages"
 )
 
 // Every node pings the other voters once per second. Any node can therefore report which voters are
@@ -110,9 +111,9 @@ func (m *membership) errNoMajority() *holdfast.Error {
 	away, voters := m.health.unreachable()
 	needed := voters/2 + 1
 	if len(away) == 0 || voters-len(away) >= needed {
-		return errNoLeader()
+		return messages.NoLeader()
 	}
-	return holdfast.Unavailable(nil, "there is no leader: %d of %d nodes are needed, and these are unreachable: %s", needed, voters, formatNodes(away))
+	return messages.NoQuorum(needed, voters, formatNodes(away))
 }
 
 // watchPeerHealth logs when voters become unreachable or recover, until the store is closed.

@@ -6,6 +6,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/wire/messages"
 )
 
 // streamRequest is a read or a transaction that a follower sends over its stream to the leader.
@@ -32,7 +33,7 @@ func (l LocalLeader) ServePeer(ctx context.Context, text []byte) ([]byte, error)
 	case err != nil:
 		err = holdfast.Invalid("peer: %v", err)
 	case !l.s.leading.Load():
-		err = errNoLeader()
+		err = messages.NoLeader()
 	case request.Transact != nil:
 		response.TransactionResult, err = l.Transact(ctx, *request.Transact)
 	default:

@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/test/needs"
 	"holdfast/internal/test/racetest"
 	"holdfast/internal/test/servicetest"
+	"holdfast/internal/wire/messages"
 )
 
 // pipelined returns a client for a server that queues requests for the log without waiting for each
@@ -88,7 +89,7 @@ func TestRequestsSentToFormerLeaderAreRepeated(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				s := leaderWithoutLog(t)
 				receive := send(t.Context(), s)
-				s.respond(<-s.queue, outcome{err: errNoLeader()})
+				s.respond(<-s.queue, outcome{err: messages.NoLeader()})
 				go func() { s.respond(<-s.queue, outcome{result: engine.Result{Status: table.Granted}}) }()
 				if err := receive(); err != nil {
 					t.Error(err)

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/internal/locks/engine"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/wire/messages"
 )
 
 // Verify waits until the table is known to contain every change that was acknowledged before the
@@ -21,7 +22,7 @@ import (
 // share. A single node needs no round trip.
 func (l replicatedLog) Verify(ctx context.Context) error {
 	if !l.s.leading.Load() {
-		return errNoLeader()
+		return messages.NoLeader()
 	}
 	if l.s.peers == nil {
 		return l.s.checkLatest()
@@ -43,7 +44,7 @@ func (l replicatedLog) Verify(ctx context.Context) error {
 	case <-l.s.ctx.Done():
 		return engine.ErrStopping()
 	case <-timeout:
-		return errNoLeader()
+		return messages.NoLeader()
 	}
 }
 
@@ -73,7 +74,7 @@ func (s *Store) checkLatest() error {
 	if err == nil && s.leading.Load() {
 		return nil
 	}
-	e := errNoLeader()
+	e := messages.NoLeader()
 	e.Cause = err
 	return e
 }

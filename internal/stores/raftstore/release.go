@@ -11,6 +11,7 @@ import (
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/locks/table"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/wire/messages"
 )
 
 // Once an unlock has reached this node, the node keeps retrying it. It does so even if the leader
@@ -163,7 +164,7 @@ func (s *Store) callLeaderInTurn(ctx context.Context, newRequest func() peers.Re
 // that time are not released.
 func (s *Store) releaseUnlessRenewed(ctx context.Context, req lateRelease, age time.Duration) error {
 	if !s.leading.Load() {
-		return errNoLeader()
+		return messages.NoLeader()
 	}
 	unlock := table.Command{Op: table.Unlock, UID: req.UID, Tokens: req.Tokens}
 	// While the release is in flight, make extensions of these holds go through the log, so that

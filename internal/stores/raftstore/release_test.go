@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/test/bubble"
 	"holdfast/internal/test/filled"
 	"holdfast/internal/test/servicetest"
+	"holdfast/internal/wire/messages"
 )
 
 // The leader dies during an unlock. If the next leader knows that the hold was released, the first attempt has succeeded.
@@ -117,7 +118,7 @@ func TestReleaseContinuesAfterItsClientDisconnects(t *testing.T) {
 						if c.replaced {
 							s.engine.Apply(&table.Command{Op: table.Lock, UID: "u", Keys: holdfast.Keys("x"), Exp: time.Second, Note: "new owner"})
 						}
-						s.respond(p, outcome{err: errNoLeader()})
+						s.respond(p, outcome{err: messages.NoLeader()})
 					case err := <-over:
 						refusal, ok := errors.AsType[*holdfast.Error](err)
 						if !ok || !c.depends != strings.Contains(refusal.Message, "may still be held") || !c.depends && !refusal.OutcomeUnknown {

@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/locks/table"
 	"holdfast/internal/platform/timing"
 	"holdfast/internal/stores/raftstore/peers"
+	"holdfast/internal/wire/messages"
 )
 
 // Revoke implements [storeapi.Store]: it takes back a grant whose response did not reach the
@@ -33,7 +34,7 @@ func (s *Store) Revoke(ctx context.Context, uid string, tokens []holdfast.Token)
 // Revoke revokes a grant. It fails if this node is not the leader.
 func (l LocalLeader) Revoke(ctx context.Context, uid string, tokens []holdfast.Token) (storeapi.RevokeResult, error) {
 	if !l.s.leading.Load() {
-		return storeapi.RevokeUnknown, errNoLeader()
+		return storeapi.RevokeUnknown, messages.NoLeader()
 	}
 	return l.Service.Revoke(ctx, uid, tokens)
 }

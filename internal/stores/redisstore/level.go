@@ -8,7 +8,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"holdfast"
-	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/wire/messages"
 )
 
 // Servers of different releases run their own scripts on the same data, and the scripts of any
@@ -47,5 +47,5 @@ func isObsoleteLease(err error) bool {
 
 // errEarlierServer returns the error for a weighted request that would lock out a running server.
 func errEarlierServer() *holdfast.Error {
-	return storeapi.WeightsUnavailable("every server on this Redis", "an earlier version was running within the last minute")
+	return messages.WeightsUnavailable("every server on this Redis", "an earlier version was running within the last minute")
 }

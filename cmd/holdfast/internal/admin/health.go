@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 	"holdfast/internal/access/certs"
 	"holdfast/internal/access/clientenv"
 	"holdfast/internal/wire"
+	"holdfast/internal/wire/messages"
 )
 
 // HealthTimeout is how long a health check waits for the response. It is short because container
@@ -123,8 +123,7 @@ func checkHealthResponse(response *http.Response, status string) error {
 	case response.StatusCode == http.StatusOK || serverErr.Cause != nil:
 		return fmt.Errorf("the response from %s (status %d) is not from a Holdfast server", response.Request.URL, response.StatusCode)
 	default:
-		why, _ := strings.CutPrefix(serverErr.Message, "not ready: ")
-		return errors.New(why)
+		return errors.New(messages.NotReadyReason(serverErr.Message))
 	}
 }
 

@@ -2,11 +2,11 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/user"
 	"strconv"
-	"strings"
 	"time"
 
 	"holdfast"
@@ -14,6 +14,7 @@ import (
 	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/internal/locks/jobs"
+	"holdfast/internal/wire/messages"
 )
 
 // dismissalTTL limits how long a dismissal can delay a run if this process dies before it unlocks.
@@ -92,8 +93,8 @@ func (c *Jobs) recordDismissal(ctx context.Context, locks *client.Client, key st
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked {
 		return exit.With(exit.NotAcquired, fmt.Sprintf("%q is locked, probably by a run in progress; nothing was dismissed, so try again when the key is free", key))
 	}
-	if holdfast.ErrorCode(err) == holdfast.CodeForbidden && strings.HasPrefix(connect.Message(err), "key ") {
-		return exit.With(exit.Rejected, connect.Message(err)+`; dismissing a failure requires an access token with the "lock" permission on the key, such as the job's own token`)
+	if e, ok := errors.AsType[*holdfast.Error](err); ok && messages.IsKeyForbidden(e) {
+		return exit.With(exit.Rejected, e.Message+`; dismissing a failure requires an access token with the "lock" permission on the key, such as the job's own token`)
 	}
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/cmd/holdfast/internal/output"
+	"holdfast/internal/wire/messages"
 )
 
 type serverStatus struct {
@@ -61,7 +62,7 @@ func onlyServer(flags connect.Flags, server string) connect.Flags {
 	return flags
 }
 
-var errNoConnection = errors.New("it does not answer: the connection timed out")
+var errNoConnection = errors.New(messages.NoResponse(nil, "it", "the connection timed out").Message)
 
 // withConnectTimeout runs call, and cancels it if it tries to connect for connectTimeout without
 // success.

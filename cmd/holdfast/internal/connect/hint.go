@@ -8,6 +8,7 @@ import (
 	"holdfast/client"
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/internal/access/clientenv"
+	"holdfast/internal/wire/messages"
 )
 
 // Hint appends a suggestion to err if the server URL may be wrong. The suggestion either points out
@@ -17,13 +18,14 @@ func (a *Flags) Hint(err error) error {
 		return nil
 	}
 	message, status := err.Error(), exit.Status(err)
-	unreachable := status == exit.Unavailable && strings.Contains(message, " does not answer: ")
-	misdirected := status == exit.Rejected && strings.HasPrefix(message, "path: ")
+	_, noResponse := messages.NoResponseReason(message)
+	unreachable := status == exit.Unavailable && noResponse
+	misdirected := status == exit.Rejected && messages.IsNoRoute(message)
 	if !unreachable && !misdirected {
 		return err
 	}
 	// If the connection was refused, the client's message ends with a question.
-	endsWithQuestion := strings.HasSuffix(message, " (holdfast serve)?")
+	endsWithQuestion := strings.HasSuffix(message, messages.IsItRunning)
 	separator := "; "
 	if endsWithQuestion {
 		separator = " "

@@ -12,6 +12,7 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/cmd/holdfast/internal/settings"
 	"holdfast/internal/access/clientenv"
+	"holdfast/internal/wire/messages"
 )
 
 // Environment variables through which "holdfast run" passes the lock owner to its command.
@@ -55,7 +56,7 @@ func (o *OwnerFlags) ResolveUIDPrefix() error {
 // SuggestUIDPrefix adds the remedy to a result of [ExitError] that says that the access token may
 // not use a generated uid. It returns any other error, or nil, unchanged.
 func SuggestUIDPrefix(err error) error {
-	if err == nil || exit.Status(err) != exit.Rejected || !strings.HasPrefix(err.Error(), `uid "`) {
+	if err == nil || exit.Status(err) != exit.Rejected || !messages.IsUIDForbidden(err.Error()) {
 		return err
 	}
 	return exit.With(exit.Rejected, err.Error()+"; set --uid-prefix or "+EnvUIDPrefix+" to that prefix")
