@@ -14,6 +14,7 @@ import (
 	"holdfast/client"
 	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/internal/platform/timing"
+	"holdfast/internal/wire/messages"
 )
 
 // With --keep-going, the command starts or keeps running without the lock while no server is
@@ -30,8 +31,12 @@ type acquireResult struct {
 	err  error
 }
 
-// isOutage reports whether err means that no server was available.
-func isOutage(err error) bool { return holdfast.ErrorCode(err) == holdfast.CodeUnavailable }
+// isOutage reports whether err means that no server was available. A service that cannot accept its
+// first weight yet does not count, because it grants the same keys to other owners.
+func isOutage(err error) bool {
+	e, ok := errors.AsType[*holdfast.Error](err)
+	return ok && e.Code == holdfast.CodeUnavailable && !messages.IsWeightsUnavailable(e)
+}
 
 // acquireOrKeepGoing is like acquire, but implements --keep-going. If no server responds to the
 // first request, it sets c.outage and returns a nil hold. The command then runs without the lock.
