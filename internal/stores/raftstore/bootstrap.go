@@ -87,9 +87,9 @@ func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 	case err != nil || handshake == nil:
 		return err
 	case handshake.To != node.ID:
-		return fmt.Errorf("node %s of cluster %s calls this node: it knows the address %s as that of node %s; "+
-			"remove that one first (holdfast cluster remove %[4]s), or choose another address; to join that cluster, use --join",
-			handshake.From, handshake.Cluster, node.PeerAddr, handshake.To)
+		return fmt.Errorf("cannot create a cluster: the peer address %s belongs to node %s of the existing cluster %s, as its node %s reports; "+
+			"choose another address, or first run: holdfast cluster remove %[2]s. To join that cluster, use --join",
+			node.PeerAddr, handshake.To, handshake.Cluster, handshake.From)
 	case !empty:
 		return errTwoClusters(handshake, dir)
 	}
@@ -97,23 +97,23 @@ func (m *membership) checkNoCluster(ctx context.Context, empty bool) error {
 	if err := lost.Write(dir); err != nil {
 		return err
 	}
-	return fmt.Errorf("node %s of cluster %s calls this node: %s; then start this one with --join. "+
+	return fmt.Errorf("cannot create a cluster: node %s of the existing cluster %s is contacting this node, and %s; then start this node with --join. "+
 		"If that cluster is no longer needed, stop its nodes and delete %s", handshake.From, handshake.Cluster, emptyVoterMessage(node.ID, node.PeerAddr), dir)
 }
 
 // emptyVoterMessage explains why a node with a voter's ID and an empty disk is rejected. Such a
 // node has lost the entries that it acknowledged and could vote twice in one term.
 func emptyVoterMessage(id, address string) string {
-	return fmt.Sprintf("there is a node %s in the cluster, at %s, and the data directory of this one is empty; "+
-		"choose another ID, or, if that node has lost its data, remove it first: holdfast cluster remove %[1]s", id, address)
+	return fmt.Sprintf("the cluster already has a member %s at %s, but this node's data directory is empty; "+
+		"choose another ID or, if the member has lost its data, remove it first: holdfast cluster remove %[1]s", id, address)
 }
 
 // errTwoClusters returns the error for a node that belongs to two clusters: it has its own state,
 // but a different cluster also counts it as a member.
 func errTwoClusters(handshake *peers.Handshake, dir string) error {
-	return fmt.Errorf("two clusters have a node %s: node %s of cluster %s calls this one, which has created its own cluster in %s. "+
-		"Abandon one of them: stop the nodes of that cluster; or remove this node there (holdfast cluster remove %[1]s), "+
-		"and start it with --join and an empty data directory", handshake.To, handshake.From, handshake.Cluster, dir)
+	return fmt.Errorf("two clusters have a node %s: node %s of cluster %s is contacting this node, which has created its own cluster in %s. "+
+		"Either stop the nodes of the other cluster, or remove this node from it (holdfast cluster remove %[1]s) "+
+		"and restart this node with --join and an empty data directory", handshake.To, handshake.From, handshake.Cluster, dir)
 }
 
 // handleOtherCluster is called when a node of a different cluster connects. It checks whether this

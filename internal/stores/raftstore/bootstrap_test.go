@@ -100,7 +100,7 @@ func TestNewNodeAtAddressOfMemberBootstrapsNoCluster(t *testing.T) {
 	a.stop()
 	a.loseDisk()
 	a.options.Node.ID = "new"
-	a.refusesStart("it knows the address " + a.options.Node.PeerAddr + " as that of node a")
+	a.refusesStart("the peer address " + a.options.Node.PeerAddr + " belongs to node a")
 	if err := b.RemoveNode(t.Context(), "a"); err != nil {
 		t.Fatal(err)
 	}
