@@ -37,6 +37,15 @@ var levelArgument = "level " + strconv.Itoa(knownLevel)
 // contain no lowercase letter.
 func newServerID() string { return rand.Text()[:13] + "v" + strconv.Itoa(knownLevel) }
 
+// observeLevel logs that a rollback is no longer possible if the level has risen since the previous
+// tick. Every server thus logs the change, including one that starts later.
+func (s *Store) observeLevel(level int64) {
+	if level > s.level {
+		s.options.Log.Info("earlier versions of holdfast cannot read the state from now on", "table_level", level)
+	}
+	s.level = level
+}
+
 // isObsoleteLease reports whether a call of the lease script has failed because a server up to 1.3
 // has loaded that script, and the level has been raised since. The servers replace such a script as
 // if Redis had evicted it.

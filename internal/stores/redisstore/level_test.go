@@ -3,6 +3,7 @@ package redisstore
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/logtest"
 	"holdfast/internal/test/redistest"
 )
 
@@ -56,6 +58,44 @@ func TestLevelStaysWithoutWeights(t *testing.T) {
 	takePermits(t, s, "a", 1)
 	if got := server.Do("EXISTS", "{holdfast}:level", "{holdfast}:lease2"); got != "0" {
 		t.Errorf("got %s keys that servers up to 1.3 do not know, want none", got)
+	}
+}
+
+func TestEveryServerLogsTheFirstWeightOnce(t *testing.T) {
+	t.Parallel()
+	const line = `msg="earlier versions of holdfast cannot read the state from now on" table_level=5`
+	server := redistest.Start(t)
+	var logs [3]logtest.Log
+	open := func(log *logtest.Log) *Store {
+		s, err := New(t.Context(), Options{URL: server.URL(), Log: slog.New(slog.NewTextHandler(log, nil))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { s.Close() })
+		redistest.Eventually(t, "a lock without a weight is granted", func() bool {
+			_, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "build", Keys: holdfast.Keys("cache"), Exp: time.Minute})
+			return err == nil
+		})
+		return s
+	}
+	first := open(&logs[0])
+	open(&logs[1])
+	if text := logs[0].String(); strings.Contains(text, "earlier versions") {
+		t.Errorf("got a line about earlier versions before the first weight:\n%s", text)
+	}
+	takePermits(t, first, "heavy", 40)
+	open(&logs[2])
+	for i := range logs {
+		redistest.Eventually(t, "the server logs the level", func() bool { return strings.Contains(logs[i].String(), line) })
+	}
+	// The next heartbeat must not repeat the line.
+	beat := func() string { return server.Do("ZSCORE", "{holdfast}:present", first.id) }
+	for range 2 {
+		before := beat()
+		redistest.Eventually(t, "the server sends a heartbeat", func() bool { return beat() != before })
+	}
+	if got := strings.Count(logs[0].String(), line); got != 1 {
+		t.Errorf("got the line %d times, want once:\n%s", got, &logs[0])
 	}
 }
 

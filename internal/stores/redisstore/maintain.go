@@ -138,6 +138,7 @@ func (s *Store) tickAll(ctx context.Context) (errFull, err error) {
 			return nil, err
 		}
 		s.expiresIn(now.left)
+		s.observeLevel(now.level)
 		if age == "1" {
 			s.changes.expire(now.beat)
 		}
@@ -164,6 +165,8 @@ type tickReply struct {
 	// firstHeartbeat is set if Redis had no earlier heartbeat from this server. That can mean that
 	// Redis has lost its data.
 	firstHeartbeat bool
+
+	level int64 // the feature level of the data; see level.go
 }
 
 // tick runs the maintenance script tick.lua once, which sends this server's heartbeat and ends
@@ -197,6 +200,7 @@ func (s *Store) tick(ctx context.Context, age string) (t tickReply, err error) {
 	}
 	t.beat = heartbeat{sent: s.micros(sent), clock: f.number()}
 	t.firstHeartbeat = f.number() == 1
+	t.level = f.number()
 	s.observeClock(t.beat.clock, sent)
 	return t, nil
 }

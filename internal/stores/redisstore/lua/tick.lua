@@ -7,7 +7,7 @@
 -- {how many holds and waiters were changed; ms until the next hold expires, or -1; 1 if the server
 -- was known to have waiters; how many holds have expired since a server last counted them; the ID of
 -- the last event; the error of a Redis that is full, or ""; TIME in µs; 1 if AGE is "1" and Redis had no
--- earlier heartbeat of the server}
+-- earlier heartbeat of the server; the feature level of the data}
 
 -- This finds out whether Redis accepts writes, before a client does, and before a script fails
 -- half-way. A Redis that is full still accepts what follows a write that frees memory, and the
@@ -67,4 +67,4 @@ end
 settle()
 local left = nextExpiry()
 finish()
-return {done, left, known, tonumber(call('GETDEL', P .. 'expired') or 0), tonumber(id), full and taken.err or '', now, unheard}
+return {done, left, known, tonumber(call('GETDEL', P .. 'expired') or 0), tonumber(id), full and taken.err or '', now, unheard, level}
