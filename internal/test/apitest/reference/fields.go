@@ -58,6 +58,9 @@ func (p *page) fieldTable(fields []field, request bool) {
 		if words := len(strings.Fields(summary)); words == 0 || words > maxCellWords {
 			p.problems = append(p.problems, fmt.Errorf("%s: the description must start with a paragraph of 1 to %d words: %q", f.name, maxCellWords, summary))
 		}
+		if strings.Contains(defaultValue, ". ") {
+			p.problems = append(p.problems, fmt.Errorf("%s: the default must end the first paragraph of the description: %q", f.name, defaultValue))
+		}
 		if strings.HasPrefix(details, "- ") {
 			notes = append(notes, "- "+code(f.name)+" is one of:\n"+details)
 		} else if details != "" {

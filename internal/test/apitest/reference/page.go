@@ -58,7 +58,7 @@ type page struct {
 }
 
 // Generate returns the reference for an OpenAPI document. It returns an error if a description or
-// an example is missing, or if a description is too long for a table.
+// an example is missing, or if a description or a default does not fit into its table cell.
 func Generate(openAPI []byte) (string, error) {
 	document, err := parse(openAPI)
 	if err != nil {

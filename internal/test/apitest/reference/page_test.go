@@ -44,6 +44,14 @@ func TestHTTPReferenceIsCurrent(t *testing.T) {
 	}
 }
 
+func TestSentenceAfterADefaultIsRejected(t *testing.T) {
+	document := strings.Replace(string(readFile(t, documentPath)), "Default: 1000.", "Default: 1000. Renew it in time.", 1)
+	const want = "the default must end the first paragraph"
+	if _, err := Generate([]byte(document)); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got the error %v, want one that says %q", err, want)
+	}
+}
+
 // TestDocumentedCommands runs the examples that are sessions. This test validates the others.
 func TestHTTPExamplesMatchTheDocument(t *testing.T) {
 	text := readFile(t, documentPath)
