@@ -87,6 +87,11 @@ class ProgramsTest(TestCase):
     def test_election_examples_lead_until_sigterm(self):
         elections = [found for found in PROGRAMS if ".lead(" in found[0]]
         self.assertTrue(elections)
+        # python.md tells a leader with background work to wait without a
+        # timeout.
+        code, output = elections[0]
+        self.assertIn("lost.wait(timeout=1)", code)
+        elections.append((code.replace("(timeout=1)", "()"), output))
         log = self.directory / "log"
         for code, output in elections:
             with self.subTest(code=code), log.open("w") as file:
