@@ -13,6 +13,8 @@ import (
 // maxLength limits an expression, in bytes. One that lists every value of every field is shorter.
 const maxLength = 1000
 
+const expectedForm = "must be five cron fields and a time zone, all in one pair of quotes, such as '0 2 * * 1-5 Europe/Berlin'"
+
 var shortcuts = map[string]string{
 	"@hourly":   "0 * * * *",
 	"@daily":    "0 0 * * *",
@@ -96,21 +98,41 @@ func split(text string) (words []string, zone *time.Location, err error) {
 	if len(words) == len(fields) {
 		return words, zone, nil
 	}
-	if len(words) > len(fields) && !startsWithLetter(words[len(fields)]) {
-		return nil, nil, errors.New("has more than five cron fields; seconds and years are not supported")
+	if len(words) < len(fields) {
+		return nil, nil, errors.New(expectedForm)
 	}
-	if len(words) != len(fields)+1 {
-		return nil, nil, errors.New("must be five cron fields and a time zone, all in one pair of quotes, such as '0 2 * * 1-5 Europe/Berlin'")
+	trailingZone, err := parseTrailingZone(words[len(fields):])
+	if err != nil {
+		return nil, nil, err
 	}
 	if zone != nil {
 		return nil, nil, errors.New("names a time zone both before and after the cron fields")
 	}
-	zone, err = loadZone(words[len(fields)])
-	return words[:len(fields)], zone, err
+	return words[:len(fields)], trailingZone, nil
 }
 
-func startsWithLetter(word string) bool {
-	return 'a' <= word[0] && word[0] <= 'z' || 'A' <= word[0] && word[0] <= 'Z'
+// parseTrailingZone reads the words after the five fields, which must be just a time zone.
+func parseTrailingZone(words []string) (*time.Location, error) {
+	if i := slices.IndexFunc(words, func(word string) bool { return word[0] == '#' }); i >= 0 {
+		return nil, fmt.Errorf("%q starts a comment; remove the comment from the value", words[i])
+	}
+	if isNumericField(words[0]) {
+		return nil, fmt.Errorf("%q is a sixth cron field; seconds and years are not supported", words[0])
+	}
+	zone, err := loadZone(words[0])
+	if err != nil {
+		return nil, err
+	}
+	if len(words) > 1 {
+		return nil, fmt.Errorf("%q follows the time zone; the value %s", words[1], expectedForm)
+	}
+	return zone, nil
+}
+
+// isNumericField reports whether word looks like a cron field without names. An offset such as
+// -0500 does not.
+func isNumericField(word string) bool {
+	return word[0] != '-' && strings.Trim(word, "0123456789*?,-/") == ""
 }
 
 // loadZone returns the zone with the given name. It rejects the names of the machine's own zone,
