@@ -18,15 +18,16 @@ import (
 // scheduledTimeLayout is the format of a scheduled time in messages.
 const scheduledTimeLayout = "Mon 2006-01-02 15:04 MST"
 
-// requireOpenWindow returns an error if a scheduled run may no longer start. The error has a
-// message even with --quiet, because it may mean that --schedule differs from the scheduler's times.
+// requireOpenWindow returns an error if a scheduled run may no longer start. The error ignores
+// --quiet and -E, because --schedule may differ from the scheduler's times, and no machine would
+// then ever do the work.
 func (c *Command) requireOpenWindow(now time.Time) error {
 	r := c.scheduled
 	if !r.hasWindow() || now.Before(r.Closes) {
 		return nil
 	}
 	expression := strings.Join(strings.Fields(string(c.Schedule)), " ")
-	return exit.With(int(c.ConflictExitCode), fmt.Sprintf(
+	return exit.With(exit.NotAcquired, fmt.Sprintf(
 		"no run is due now: the last scheduled time, %s, was more than %.0f hours ago, and the next is %s; to run the last one anyway, use: -k %s --schedule %s",
 		r.At.Format(scheduledTimeLayout), schedule.MaxLate.Hours(), r.Next.Format(scheduledTimeLayout),
 		output.ShellWord(r.key()), output.ShellWord(expression)))

@@ -22,3 +22,28 @@ func TestStartBelongsToTheWindowThatOpenedLast(t *testing.T) {
 		}
 	}
 }
+
+func TestStartThatFitsOnlyTheMachinesZoneIsRecognized(t *testing.T) {
+	tokyo := mustParse(t, "@daily Asia/Tokyo").Zone // nine hours ahead of UTC
+	for _, test := range []struct {
+		name, schedule, localTime string
+		want                      bool
+	}{
+		{"UTC was left in place", "0 9,11 * * * UTC", "11:00:01", true},
+		{"the wrong zone and a slow start", "0 9,11 * * * UTC", "09:03:00", true},
+		{"the wrong zone and an early start", "0 9,11 * * * UTC", "08:59:30", true},
+		{"the right zone", "0 9,11 * * * Asia/Tokyo", "11:00:01", false},
+		{"a converted crontab hour", "0 2 * * * UTC", "11:00:01", false},
+		{"a converted hour that fits both zones", "0 2,11 * * * UTC", "11:00:01", false},
+		{"a late start after a boot", "0 2 * * * UTC", "14:17:00", false},
+		{"an hourly job", "@hourly UTC", "11:00:01", false},
+	} {
+		now, err := time.ParseInLocation(time.DateTime, "2026-03-02 "+test.localTime, tokyo)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := mustParse(t, test.schedule).FitsOnlyLocally(now); got != test.want {
+			t.Errorf("%s: %q at %s in Tokyo: got %t, want %t", test.name, test.schedule, test.localTime, got, test.want)
+		}
+	}
+}
