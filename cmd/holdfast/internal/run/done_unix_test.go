@@ -16,6 +16,8 @@ import (
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/cmd/holdfast/internal/settings"
 	"holdfast/holdfasttest"
+	"holdfast/internal/locks/table"
+	"holdfast/internal/stores/memory"
 	"holdfast/internal/test/bubble"
 )
 
@@ -271,6 +273,35 @@ func TestFailureNoteSharesTheTimeLimitOfTheUnlock(t *testing.T) {
 				t.Errorf("outage of %v: the run took %v to end, want about %v at most", test.outage, took, unlockTimeout)
 			}
 			time.Sleep(test.outage)
+		})
+	}
+}
+
+func TestFullTableDelaysTheDoneMarkForAtMostThePatience(t *testing.T) {
+	for _, test := range []struct {
+		full, took time.Duration
+		want       holdfast.Code
+	}{
+		{3 * time.Minute, 3 * time.Minute, ""},
+		{time.Hour, jobPatience, holdfast.CodeLimit},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			server := holdfasttest.Start(t)
+			server.Service.(*memory.Store).SetLimits(table.Limits{Holds: 2})
+			m := newMachine(t, server, "m")
+			m.Patience = jobPatience
+			held := m.begin()
+			if _, err := server.Lock(t.Context(), holdfast.LockRequest{UID: "leaky", Keys: holdfast.Keys("leak"), Exp: test.full}); err != nil {
+				t.Fatal(err)
+			}
+			began := time.Now()
+			err := m.lockDone(t.Context(), m.locks)
+			if took := time.Since(began); holdfast.ErrorCode(err) != test.want || (took-test.took).Abs() > 2*retryInterval {
+				t.Errorf("a table that is full for %v: got %v after %v, want the code %q after %v", test.full, err, took, test.want, test.took)
+			}
+			if err := held.Err(); err != nil {
+				t.Errorf("got %v, want the run to keep its lock", err)
+			}
 		})
 	}
 }
