@@ -223,6 +223,7 @@ func codeBlock(code string) string { return "```text\n" + code + "\n```" }
 // literal matches the parts of a help text that the page formats as code.
 var literal = regexp.MustCompile(strings.Join([]string{
 	`"[^"]+"`,                      // quoted text
+	`\B'[^']+'\B`,                  // a shell word, whose quotes are part of the code
 	`\B--?[a-zA-Z][a-z-]*|\B--`,    // a flag, or the separator before a command
 	`\$?\b[A-Z]+_[A-Z_]*`,          // an environment variable
 	`[\w~:-]*[/@][\w./@:~-]*[\w/]`, // a path, a URL or a lock token
