@@ -54,7 +54,12 @@ recipes() {
 }
 
 recipes backup cron-jobs.md '[*\d] \Kholdfast run -q .*'
-recipes backup cron-jobs.md '^ExecStart=/usr/local/bin/\Kholdfast run .*'
+recipes backup cron-jobs.md '^ExecStart=/usr/bin/\Kholdfast run .*'
+# Those were reruns, which leave the jobs late until their latest runs are done.
+for job in report import; do
+	expect 0 backup "holdfast run -k $job --schedule '@hourly UTC' -- true"
+done
+await 0 backup 'holdfast jobs --check'
 recipes backup ci-and-deployment-locks.md '\x60\Kholdfast run --collapse [^\x60]*'
 recipes backup job-monitoring.md '\* \Kholdfast jobs .*'
 recipes backup leader-election.md '\$ \Kholdfast run .*'
