@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync/atomic"
 )
 
@@ -29,11 +30,21 @@ func Client(f Files) (*tls.Config, error) {
 
 // absolute returns a name for the file that stays valid if the program changes its directory.
 func absolute(name string) string {
-	full, err := filepath.Abs(name)
-	if err != nil {
+	if runtime.GOOS == "windows" {
+		// Windows resolves ".." as text, and a name can be relative to a drive.
+		full, err := filepath.Abs(name)
+		if err != nil {
+			return name
+		}
+		return full
+	}
+	dir, err := os.Getwd()
+	if err != nil || filepath.IsAbs(name) {
 		return name
 	}
-	return full
+	// Cleaning the result would change the meaning of ".." after a symbolic link, which may be in
+	// either part.
+	return dir + "/" + name
 }
 
 // clientCertificate provides a client's current certificate. It is safe for concurrent use.
