@@ -3,16 +3,18 @@
 import asyncio
 import contextlib
 import os
+import signal
 import ssl
 import subprocess
 import tempfile
 import threading
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from unittest import mock
 
-from holdfast_lock import AsyncClient, Client, Error
+from holdfast_lock import AsyncClient, Client, Error, _certificates
 
 from .harness import BINARY, Server, eventually, extend_soon
 
@@ -77,6 +79,94 @@ class CertificatesTest(unittest.TestCase):
         """Opens a new connection with each kind of client."""
         self.locks.get("a")
         asyncio.run(self.async_locks.check("a"))
+
+    def renew(self, during_load):
+        """Replaces the certificate, and makes the first load of the new files
+        call `during_load`. Returns a mock that counts the loads."""
+        self.install("new")
+        self.accept_only("new")
+        create, pending = ssl.create_default_context, [during_load]
+
+        def load(**options):
+            if pending:
+                pending.pop()()
+            return create(**options)
+
+        return self.enterContext(
+            mock.patch.object(ssl, "create_default_context", side_effect=load)
+        )
+
+    @contextlib.contextmanager
+    def slow_renewal(self):
+        """Runs the block while another thread loads a renewed certificate."""
+        loading, finish = threading.Event(), threading.Event()
+        load = self.renew(lambda: (loading.set(), finish.wait(60)))
+        with (
+            mock.patch.object(_certificates, "_RETRY_INTERVAL", 600),
+            ThreadPoolExecutor(1) as pool,
+        ):
+            first = pool.submit(self.locks.get, "a")
+            try:
+                self.assertTrue(loading.wait(30), "no thread loads the files")
+                yield load
+            finally:
+                finish.set()
+            first.result()
+
+    def test_threads_wait_for_the_thread_that_loads_a_renewal(self):
+        self.enterContext(
+            mock.patch.object(_certificates, "_LOAD_WAIT", 60, create=True)
+        )
+        with ThreadPoolExecutor(4) as pool:
+            with self.slow_renewal() as load:
+                calls = [pool.submit(self.connect) for _ in range(4)]
+                time.sleep(0.3)  # lets a thread that does not wait fail
+            for call in calls:
+                call.result()
+        self.assertEqual(load.call_count, 1)
+
+    def test_threads_stop_waiting_for_a_load_that_is_stuck(self):
+        with self.slow_renewal() as load:
+            # The server rejects the previous certificate.
+            self.assertRaises(Error, self.locks.get, "a")
+        self.assertEqual(load.call_count, 1)
+
+    def test_child_that_is_forked_during_a_load_uses_the_renewal(self):
+        with self.slow_renewal():
+            child = os.fork()
+            if not child:
+                try:
+                    self.locks.get("a")
+                    os._exit(0)
+                finally:
+                    os._exit(1)
+            self.assertEqual(os.waitpid(child, 0)[1], 0)
+
+    def test_interrupted_load_is_retried_immediately(self):
+        self.renew(lambda: signal.raise_signal(signal.SIGINT))
+        self.assertRaises(KeyboardInterrupt, self.locks.get, "a")
+        self.connect()
+
+    def test_signal_handler_that_interrupts_a_load_uses_the_renewal(self):
+        seen = []
+        previous = signal.signal(
+            signal.SIGUSR1, lambda *_: seen.append(self.locks.get("a").key)
+        )
+        self.addCleanup(signal.signal, signal.SIGUSR1, previous)
+        self.renew(lambda: signal.raise_signal(signal.SIGUSR1))
+        self.connect()
+        self.assertEqual(seen, ["a"])
+
+    def test_error_names_tls_if_the_client_ignores_the_environment(self):
+        locks = Client(os.environ["HOLDFAST_SERVER"])
+        with self.assertRaisesRegex(Error, "ignores HOLDFAST_CA: pass tls="):
+            locks.get("a")
+
+    def test_file_name_is_rejected_as_a_tls_context(self):
+        for kind in Client, AsyncClient:
+            for tls in "ca.pem", b"ca.pem", self.own / "ca.pem", True:
+                with self.assertRaisesRegex(TypeError, "tls: .*cafile="):
+                    kind(tls=tls)
 
     def test_new_connections_use_the_renewed_certificate(self):
         self.connect()
