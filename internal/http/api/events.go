@@ -20,9 +20,9 @@ func (h *Handler) events(x *exchange) error {
 	if err != nil {
 		return err
 	}
-	leave, exceeded := h.streaming.Acquire(x.request.RemoteAddr)
-	if exceeded != "" {
-		return wire.OverLimit("streams: %s", exceeded)
+	leave, err := h.admitStream(x)
+	if err != nil {
+		return err
 	}
 	defer leave()
 	ctx, release := calls.WithStop(x.request.Context(), h.stopping)

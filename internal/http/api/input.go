@@ -14,6 +14,7 @@ import (
 	"holdfast"
 	"holdfast/internal/http/calls"
 	"holdfast/internal/http/httpserver"
+	"holdfast/internal/locks/rejections"
 	"holdfast/internal/platform/httpbody"
 	"holdfast/internal/wire/messages"
 )
@@ -53,7 +54,9 @@ func (h *Handler) readBody(x *exchange) ([]byte, error) {
 	case max(x.request.ContentLength, int64(len(body))) > limit:
 		err = &holdfast.Error{Code: holdfast.CodeTooLarge, Message: fmt.Sprintf("body: larger than %d bytes", limit)}
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		err = holdfast.Invalid("body: did not arrive in time")
+		e := holdfast.Invalid("body: did not arrive in time")
+		h.options.Rejections.Record(rejections.RequestTimeout, x.request.RemoteAddr, e.Message)
+		err = e
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		err = holdfast.Invalid("body: ended after %d bytes, before it was complete", len(body))
 	case err != nil:

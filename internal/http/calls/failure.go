@@ -21,6 +21,14 @@ func LogPanic(log *slog.Logger, id, method, path string, value any) *holdfast.Er
 	return internalError(nil)
 }
 
+// RecordError passes an error response for the client at address to Options.Rejections. It ignores
+// the errors with which a stopping server sends its clients elsewhere.
+func (r *Runner) RecordError(e *holdfast.Error, address string) {
+	if r.Stopping.Err() == nil {
+		r.Rejections.RecordError(e, address)
+	}
+}
+
 func internalError(cause error) *holdfast.Error {
 	e := holdfast.Unavailable(cause, "internal error; see the server log for details")
 	e.OutcomeUnknown = true

@@ -3,10 +3,12 @@ package httpserver
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"sync"
 	"sync/atomic"
 
 	"holdfast/internal/access/auth"
+	"holdfast/internal/locks/rejections"
 )
 
 // Limiter limits the number of open connections, both in total and per client address (see
@@ -30,6 +32,16 @@ func NewLimiter(maxTotal, maxPerAddress int) *Limiter {
 	return &Limiter{maxTotal: maxTotal, maxPerAddress: maxPerAddress, perAddress: map[netip.Prefix]int{}}
 }
 
+const addressIsFull = "from your address are open; more are not allowed"
+
+// reasonOf returns the limit that a description from [Limiter.Acquire] refers to.
+func reasonOf(exceeded string) rejections.Reason {
+	if strings.HasSuffix(exceeded, addressIsFull) {
+		return rejections.MaxConnectionsPerAddress
+	}
+	return rejections.MaxConnections
+}
+
 // Acquire counts a connection from remoteAddr toward the limits. On success, it returns a function
 // that the caller must call when the connection closes. If the connection would exceed a limit, it
 // returns a nil function and a description of that limit.
@@ -45,7 +57,7 @@ func (l *Limiter) Acquire(remoteAddr string) (release func(), exceeded string) {
 	case l.maxTotal > 0 && l.total >= l.maxTotal:
 		return nil, fmt.Sprintf("%d are open; more are not allowed", l.total)
 	case l.maxPerAddress > 0 && l.perAddress[address] >= l.maxPerAddress:
-		return nil, fmt.Sprintf("%d from your address are open; more are not allowed", l.perAddress[address])
+		return nil, fmt.Sprintf("%d %s", l.perAddress[address], addressIsFull)
 	}
 	l.total++
 	l.perAddress[address]++
@@ -66,6 +78,8 @@ func (s *Server) AcquireConn(remoteAddr string) (release func(), exceeded string
 	release, exceeded = s.connections.Acquire(remoteAddr)
 	if exceeded != "" {
 		s.connections.rejectedElsewhere.Add(1)
+		s.Rejections.Count(reasonOf(exceeded))
+		s.logRejectedConn(remoteAddr, exceeded)
 	}
 	return release, exceeded
 }

@@ -4,7 +4,6 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -34,14 +33,14 @@ const (
 
 // overflowSet is the set of open connections that exceed the limits.
 type overflowSet struct {
-	changed  chan struct{}  // wakes makeRoom when a connection is removed or its protectedUntil changes
-	rejected *atomic.Uint64 // counts the connections that were evicted or had a request rejected
+	changed  chan struct{}         // wakes makeRoom when a connection is removed or its protectedUntil changes
+	rejected func(exceeded string) // is called for each connection that is evicted or has a request rejected
 
 	mu   sync.Mutex
 	open []*overflowConn
 }
 
-func newOverflowSet(rejected *atomic.Uint64) *overflowSet {
+func newOverflowSet(rejected func(exceeded string)) *overflowSet {
 	return &overflowSet{changed: make(chan struct{}, 1), rejected: rejected}
 }
 
@@ -116,7 +115,7 @@ func (r *overflowSet) notify() {
 
 // countRejection counts c as rejected, unless it has been counted already.
 func (c *overflowConn) countRejection() {
-	c.counted.Do(func() { c.set.rejected.Add(1) })
+	c.counted.Do(func() { c.set.rejected(c.exceeded) })
 }
 
 // protect prevents the eviction of c for the duration d, counted from now.

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/locks/rejections"
 	"holdfast/internal/platform/logs"
 	"holdfast/internal/platform/timing"
 )
@@ -63,12 +64,17 @@ type Handler interface {
 
 // Server serves a Handler over HTTP/1 and HTTP/2.
 type Server struct {
+	// Rejections records what the limits reject. It may be nil, and must be set before serving.
+	Rejections *rejections.Recorder
+
 	handler     Handler
 	http        *http.Server
 	connections *Limiter
 	limits      Limits
 	log         *slog.Logger
 	closing     sync.WaitGroup // closed connections that are still being checked for undelivered grants
+
+	connectionLog logs.Throttle // throttles the warning about rejected connections
 }
 
 // New returns a Server for handler; call Serve or ServeTLS to start it. maxStreams limits the
@@ -82,6 +88,9 @@ func New(handler Handler, limits Limits, maxStreams int, logger *slog.Logger) *S
 		connections: NewLimiter(limits.Connections, limits.ConnectionsPerAddress),
 		limits:      limits,
 		log:         logger,
+
+		connectionLog: logs.Throttle{Interval: time.Minute},
+
 		http: &http.Server{
 			ReadHeaderTimeout: limits.HeaderTimeout,
 			ReadTimeout:       limits.RequestTimeout,
@@ -131,7 +140,7 @@ func errorLog(logger *slog.Logger) *log.Logger {
 // still be running at that point, so the caller must also wait for Shutdown to return.
 func (s *Server) Serve(l net.Listener) error {
 	s.handler.Begin(l.Addr(), nil)
-	return s.serve(listener{s.limited(l), s.limits.HeaderBytes, &s.closing})
+	return s.serve(listener{s.limited(l), s.limits.HeaderBytes, &s.closing, s.Rejections})
 }
 
 // serve runs the HTTP server on l, whose connections must be of type *conn or *tlsConn.

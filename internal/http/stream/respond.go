@@ -91,6 +91,7 @@ func (s *Stream) errorResponse(ctx context.Context, call *callInfo, err error) (
 	default:
 		e = calls.LogFailure(s.server.options.Calls.Logger, s.logID(call), "stream", call.op.String(), err)
 	}
+	s.server.options.Calls.RecordError(e, s.address)
 	return e, string(e.Code)
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/locks/rejections"
 	"holdfast/internal/platform/hangup"
 )
 
@@ -50,6 +51,8 @@ type outbox struct {
 	queue   [][]byte
 	queued  int // bytes in queue
 	failure error
+
+	rejections *rejections.Recorder // may be nil
 }
 
 func newOutbox(conn net.Conn, unread *atomic.Int64) *outbox {
@@ -116,6 +119,7 @@ func (o *outbox) enqueue(p []byte) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for o.failure == nil && o.queued > 0 && (o.queued+len(p) > maxUnread || o.unread.Load()+int64(len(p)) > maxUnreadAll) {
+		o.rejections.Record(rejections.SlowReader, o.RemoteAddr().String(), "a Redis client does not read its replies, so its commands are not read")
 		o.changed.Wait()
 	}
 	if o.failure != nil {

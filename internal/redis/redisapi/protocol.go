@@ -15,6 +15,8 @@ const (
 	firstBuffer = 4 << 10   // initial size of the read buffer; it grows for larger commands
 )
 
+const errCommandTooLong = errorReply("ERR Protocol error: the command is too long")
+
 // reader parses commands from a connection. If it returns an errorReply, the caller sends that to
 // the client and closes the connection.
 type reader struct {
@@ -64,7 +66,7 @@ func (r *reader) parse() (complete bool, err error) {
 
 func (r *reader) fill() error {
 	if len(r.rest) >= r.maxBytes {
-		return errorf("Protocol error: the command is too long")
+		return errCommandTooLong
 	}
 	read := len(r.rest)
 	if read == 0 && len(r.buf) != firstBuffer {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/locks/rejections"
 	"holdfast/internal/locks/storeapi"
 )
 
@@ -30,6 +31,8 @@ type message struct {
 
 // broker routes messages from publishers to subscribers.
 type broker struct {
+	rejections *rejections.Recorder // may be nil
+
 	service    storeapi.Store // carries messages to the other servers
 	others     bool           // whether there can be other servers
 	keyspace   keyspace

@@ -53,6 +53,9 @@ func (s *Server) record(from *session, j *job, took time.Duration) {
 		byOutcome = s.counters[name]
 	}
 	byOutcome[outcome].Add(int64(took))
+	if outcome == outcomeFailed && known {
+		s.recordRejection(from, name, j.reply.(errorReply))
+	}
 	if !s.options.AccessLog {
 		return
 	}

@@ -10,6 +10,7 @@ import (
 
 	"holdfast"
 	"holdfast/internal/access/auth"
+	"holdfast/internal/locks/rejections"
 	"holdfast/internal/redis/redislua"
 )
 
@@ -82,6 +83,7 @@ func (s *subscriber) receive(m message, pattern string) {
 		default:
 		}
 	}
+	s.broker.rejections.Record(rejections.SlowReader, s.conn.RemoteAddr().String(), "a subscriber does not read its messages, and is disconnected")
 	s.disconnect()
 }
 

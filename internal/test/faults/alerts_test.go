@@ -53,12 +53,18 @@ const controlRule = `
         expr: count(count_over_time(holdfast_ready[1m]) >= 3) == %d
 `
 
-// startPrometheus runs Prometheus with docs/alerts.yml and the given configuration, on a host or, if
-// that is nil, on the real machine. The returned function checks that there has been no alert. Pending
-// alerts count too, because many rules take longer to fire than a test runs.
-func startPrometheus(t *testing.T, dir string, on *netns.Host, config string, servers int) (check func()) {
+// prometheus is a running Prometheus server.
+type prometheus struct {
+	via     *http.Client
+	address string
+}
+
+// runPrometheus runs Prometheus with the given configuration, on a host or, if that is nil, on the real
+// machine. It loads docs/alerts.yml, after applying edit.
+func runPrometheus(t *testing.T, dir string, on *netns.Host, config string, servers int, edit *strings.Replacer) prometheus {
 	program := needs.Program(t, "prometheus", "prometheus")
 	rules, err := os.ReadFile("../../../docs/alerts.yml")
+	rules = []byte(edit.Replace(string(rules)))
 	err = errors.Join(err,
 		os.WriteFile(filepath.Join(dir, "alerts.yml"), fmt.Appendf(rules, controlRule, servers), 0o644),
 		os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte("global: {scrape_interval: 3s, evaluation_interval: 1s}\n"+config), 0o644))
@@ -78,11 +84,18 @@ func startPrometheus(t *testing.T, dir string, on *netns.Host, config string, se
 		t.Fatal(err)
 	}
 	t.Cleanup(p.Kill)
+	return prometheus{&http.Client{Transport: transport, Timeout: patience}, address}
+}
+
+// startPrometheus runs Prometheus with the unchanged rules. The returned function checks that there has
+// been no alert. Pending alerts count too, because many rules take longer to fire than a test runs.
+func startPrometheus(t *testing.T, dir string, on *netns.Host, config string, servers int) (check func()) {
+	p := runPrometheus(t, dir, on, config, servers, strings.NewReplacer())
 	return func() {
 		var alerts map[string]bool
 		var err error
 		evaluated := eventually(func() bool {
-			alerts, err = pastAlerts(&http.Client{Transport: transport, Timeout: patience}, address)
+			alerts, err = p.alerts("max_over_time(ALERTS[1h])")
 			return alerts["Control"]
 		})
 		if !evaluated {
@@ -101,9 +114,10 @@ func startPrometheus(t *testing.T, dir string, on *netns.Host, config string, se
 	}
 }
 
-// pastAlerts returns the names of the alerts that have been pending or firing.
-func pastAlerts(via *http.Client, address string) (map[string]bool, error) {
-	response, err := via.Get("http://" + address + "/api/v1/query?query=" + url.QueryEscape("max_over_time(ALERTS[1h])"))
+// alerts returns the alerts that a query of ALERTS selects. Each is named by its rule, followed by its
+// reason label if it has one.
+func (p prometheus) alerts(query string) (map[string]bool, error) {
+	response, err := p.via.Get("http://" + p.address + "/api/v1/query?query=" + url.QueryEscape(query))
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +132,7 @@ func pastAlerts(via *http.Client, address string) (map[string]bool, error) {
 	}
 	names := map[string]bool{}
 	for _, series := range body.Data.Result {
-		names[series.Metric["alertname"]] = true
+		names[strings.TrimSpace(series.Metric["alertname"]+" "+series.Metric["reason"])] = true
 	}
 	return names, nil
 }

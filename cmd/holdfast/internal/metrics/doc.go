@@ -1,6 +1,6 @@
 // Package metrics exports the server's metrics to Prometheus. Other packages only keep the numbers;
-// the names and descriptions are here and in docs/metrics.md. Clients cannot choose label values,
-// so labels never contain keys or uids.
+// the names and descriptions are here and in docs/metrics.md. Clients choose only one kind of label
+// value: the keys that name scheduled jobs, of which a limited number is exported.
 //
 // The source of the lock metrics depends on the store:
 //
