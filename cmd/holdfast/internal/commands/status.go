@@ -21,15 +21,16 @@ type Status struct {
 }
 
 func (Status) Help() string {
-	return `Prints the server's version and readiness, the numbers of locks and waiting requests,
-the request that has waited longest, and the cluster's nodes, including any whose disk has
-failed. The output omits details that your access token has no permission to read, and
-says so if the token is not valid.
+	return `Prints the server's version, store and readiness, the numbers of locks and waiting
+requests, the request that has waited longest, and the cluster's nodes. A "problem" line
+reports a node that is down or has a failed disk, a full lock table or Redis backend, and
+each reason for which requests were rejected in the last minute. The output omits details
+that your access token has no permission to read, and says so if the token is not valid.
 
 Each server is tried once, and the exit status is 69 if none is ready. If several servers
 are given, the output also shows which of them are ready, and warns if they do not share
-their locks or have loaded different auth files. To compare the auth files, your access
-token needs the "metrics" permission.
+their locks or have loaded different auth files. To see the store, limits, rejections
+and auth files, your access token needs the "metrics" permission.
 
 Examples:
 
@@ -51,6 +52,11 @@ type status struct {
 
 	Unauthenticated string `json:"unauthenticated,omitempty"` // why the caller's credentials were rejected
 	AuthFilesDiffer bool   `json:"auth_files_differ,omitempty"`
+
+	Store    string   `json:"store,omitempty"`    // as in --store
+	Warnings []string `json:"warnings,omitempty"` // see status.warnings
+
+	conditions conditions
 
 	single bool // the server is not a cluster node
 
@@ -92,6 +98,7 @@ func (c *Status) Run() error {
 		s, notReady := readStatus(ctx, locks)
 		s.Servers = <-probed
 		s.AuthFilesDiffer = authFilesDiffer(s.Servers)
+		s.Warnings = s.warnings()
 		warnIfSeparate(s.Servers)
 		if refusal := holdfast.ErrorCode(notReady); notReady != nil && refusal != holdfast.CodeUnavailable {
 			return notReady
@@ -124,6 +131,8 @@ func readStatus(ctx context.Context, locks *client.Client) (s status, notReady e
 	var metrics bytes.Buffer
 	err = locks.Metrics(ctx, &metrics)
 	s.Version, s.noVersion = versionIn(metrics.Bytes()), missingReason(err)
+	s.conditions = conditionsIn(metrics.Bytes())
+	s.Store = s.conditions.store
 	if holdfast.ErrorCode(err) == holdfast.CodeUnauthenticated {
 		s.Unauthenticated = connect.Message(err)
 	}

@@ -34,11 +34,11 @@ const reloadTime = 1500 * time.Millisecond
 
 var authFileInfo = regexp.MustCompile(`(?m)^holdfast_auth_file_info\{digest="(\w+)"`)
 
-// readAuthState queries the only server in flags.
-func readAuthState(ctx context.Context, flags connect.Flags) authState {
+// readMetrics queries the only server in flags.
+func readMetrics(ctx context.Context, flags connect.Flags) (authState, conditions) {
 	locks, err := flags.Client()
 	if err != nil {
-		return authState{}
+		return authState{}, conditions{}
 	}
 	defer locks.Close()
 	var metrics bytes.Buffer
@@ -48,7 +48,7 @@ func readAuthState(ctx context.Context, flags connect.Flags) authState {
 	if found := authFileInfo.FindSubmatch(metrics.Bytes()); found != nil {
 		state.AuthFile = string(found[1])
 	}
-	return state
+	return state, conditionsIn(metrics.Bytes())
 }
 
 // recheckAuthFiles updates the authState of each server that has responded, if their auth files
@@ -60,7 +60,9 @@ func recheckAuthFiles(ctx context.Context, flags connect.Flags, servers []server
 	var probes sync.WaitGroup
 	for i, server := range servers {
 		if server.authState != (authState{}) {
-			probes.Go(func() { servers[i].authState = readAuthState(ctx, onlyServer(flags, server.Server)) })
+			probes.Go(func() {
+				servers[i].authState, servers[i].conditions = readMetrics(ctx, onlyServer(flags, server.Server))
+			})
 		}
 	}
 	probes.Wait()

@@ -10,12 +10,13 @@ import (
 
 func TestStatusWithoutAQuorumHasOneLinePerServer(t *testing.T) {
 	const noLeader = "there is no leader: 2 of 3 nodes are needed, and these are unreachable: n2, n3"
-	s := status{Version: "v1.2.0", Problem: noLeader, noCluster: hidden, Servers: []serverStatus{
+	s := status{Version: "v1.2.0", Store: "disk", Problem: noLeader, noCluster: hidden, Servers: []serverStatus{
 		{Server: "https://n1.locks.internal:3000", Problem: noLeader},
 		{Server: "https://n2.locks.internal:3000", Problem: "n2.locks.internal:3000 does not answer: dial tcp 10.0.0.2:3000: connect: connection refused; is it running there (holdfast serve)?"},
 	}}
 	wantScreen(t, func() error { return s.print(output.TableFlags{}) }, `
 version        v1.2.0
+store          disk
 ready          no: there is no leader: 2 of 3 nodes are needed, and these are
                unreachable: n2, n3
 locks          unknown

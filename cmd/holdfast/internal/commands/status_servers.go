@@ -19,6 +19,8 @@ type serverStatus struct {
 	Ready   bool   `json:"ready"`
 	Problem string `json:"problem,omitempty"` // why it is not ready
 	authState
+
+	conditions conditions
 }
 
 // connectTimeout is how long a server may take to accept a connection, which allows for one lost
@@ -38,7 +40,7 @@ func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 		one := onlyServer(flags, server)
 		states[i].Server = server
 		probes.Go(func() { states[i].Service = one.ServiceName(ctx, server) })
-		probes.Go(func() { states[i].authState = readAuthState(ctx, one) })
+		probes.Go(func() { states[i].authState, states[i].conditions = readMetrics(ctx, one) })
 		probes.Go(func() {
 			locks, err := one.Client()
 			if err == nil {
