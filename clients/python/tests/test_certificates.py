@@ -164,9 +164,10 @@ class CertificatesTest(unittest.TestCase):
 
     def test_file_name_is_rejected_as_a_tls_context(self):
         for kind in Client, AsyncClient:
-            for tls in "ca.pem", b"ca.pem", self.own / "ca.pem", True:
+            for tls in "ca.pem", b"ca.pem", self.own / "ca.pem":
                 with self.assertRaisesRegex(TypeError, "tls: .*cafile="):
-                    kind(tls=tls)
+                    kind("https://localhost:3000", tls=tls)
+                kind("http://localhost:3000", tls=tls)  # which ignores tls
 
     def test_new_connections_use_the_renewed_certificate(self):
         self.connect()
