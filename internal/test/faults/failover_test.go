@@ -79,7 +79,7 @@ var nodeEvents = []nodeEvent{
 	{name: "leader is isolated", outage: isolation, ofLeader: true},
 	{name: "all nodes stall", outage: stall, routine: []string{"direct"}},
 	{name: "all nodes stall and handshakes hang", outage: stallAndHang, routine: []string{"TLS"}},
-	{name: "all nodes get new addresses", outage: replaceInTurn},
+	{name: "all nodes get new addresses", outage: replaceInTurn, routine: []string{"direct"}},
 	{name: "two nodes get new addresses and the third freezes", outage: replaceAndFreeze},
 }
 
