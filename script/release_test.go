@@ -2,6 +2,7 @@
 package script
 
 import (
+	"flag"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -71,6 +72,8 @@ func TestNoticesCoverTheLinkedModules(t *testing.T) {
 	}
 }
 
+var analyze = flag.Bool("analyze", false, "let TestVulncheck analyze the whole program, as make test-vulncheck does")
+
 func TestVulncheck(t *testing.T) {
 	needs.Long(t)
 	stopped := httptest.NewServer(http.NotFoundHandler())
@@ -94,6 +97,9 @@ func TestVulncheck(t *testing.T) {
 		{"unreachable vulnerability", databaseWith(t, "net/smtp", "SendMail"), "No vulnerabilities found", false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
+			if strings.HasPrefix(test.database, "file:") && !*analyze {
+				t.Skip("the analysis is slow; run it with: make test-vulncheck")
+			}
 			out, err := runMake(t, "vulncheck", "VULNDB="+test.database, "PLATFORMS=linux/amd64")
 			if (err != nil) != test.wantFailure || !strings.Contains(out, test.want) {
 				t.Errorf("got %v\n%s\nwant %q, and a failure: %t", err, out, test.want, test.wantFailure)
