@@ -59,6 +59,14 @@ type prometheus struct {
 	address string
 }
 
+// prometheusConfig returns the configuration in docs/high-availability.md, and creates the files that
+// it names.
+func (s *testbed) prometheusConfig() string {
+	s.must(os.WriteFile(filepath.Join(s.d.Dir, "prometheus.token"), []byte(s.tokens["prometheus"]), 0o600))
+	s.must(os.Link(s.ca(), filepath.Join(s.d.Dir, "ca.pem")))
+	return manualFile(s.t, "high-availability.md", "prometheus.yml")
+}
+
 // runPrometheus runs Prometheus with the given configuration, on a host or, if that is nil, on the real
 // machine. It loads docs/alerts.yml, after applying edit.
 func runPrometheus(t *testing.T, dir string, on *netns.Host, config string, servers int, edit *strings.Replacer) prometheus {
@@ -102,10 +110,9 @@ func startPrometheus(t *testing.T, dir string, on *netns.Host, config string, se
 			t.Errorf("Prometheus has not evaluated the rules for %d servers; last error: %v", servers, err)
 		}
 		for name := range alerts {
-			switch name {
-			case "Control":
-			case "HoldfastDiskSlow", "HoldfastLocksSlow":
-				// Among the few samples of a test, one slow write decides the 99th percentile.
+			switch {
+			case name == "Control":
+			case isAboutLatency(name):
 				t.Logf("%s was pending", name)
 			default:
 				t.Errorf("got the alert %s, want none", name)
@@ -117,22 +124,36 @@ func startPrometheus(t *testing.T, dir string, on *netns.Host, config string, se
 // alerts returns the alerts that a query of ALERTS selects. Each is named by its rule, followed by its
 // reason label if it has one.
 func (p prometheus) alerts(query string) (map[string]bool, error) {
-	response, err := p.via.Get("http://" + p.address + "/api/v1/query?query=" + url.QueryEscape(query))
+	found, err := p.query(query)
+	names := map[string]bool{}
+	for _, s := range found {
+		names[strings.TrimSpace(s.Metric["alertname"]+" "+s.Metric["reason"])] = true
+	}
+	return names, err
+}
+
+// isAboutLatency reports whether an alert can be pending without a fault. Among the few samples of a
+// test, one slow write decides the 99th percentile.
+func isAboutLatency(alert string) bool {
+	return alert == "HoldfastDiskSlow" || alert == "HoldfastLocksSlow"
+}
+
+// series is an element of the result of an instant query.
+type series struct {
+	Metric map[string]string // the labels
+	Value  [2]any            // the time, and the value as a string
+}
+
+func (p prometheus) query(expression string) ([]series, error) {
+	response, err := p.via.Get("http://" + p.address + "/api/v1/query?query=" + url.QueryEscape(expression))
 	if err != nil {
 		return nil, err
 	}
 	defer response.Body.Close()
-	var body struct {
-		Data struct {
-			Result []struct{ Metric map[string]string }
-		}
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("query %s: %s", expression, response.Status)
 	}
-	if err := json.NewDecoder(response.Body).Decode(&body); err != nil {
-		return nil, err
-	}
-	names := map[string]bool{}
-	for _, series := range body.Data.Result {
-		names[strings.TrimSpace(series.Metric["alertname"]+" "+series.Metric["reason"])] = true
-	}
-	return names, nil
+	var body struct{ Data struct{ Result []series } }
+	err = json.NewDecoder(response.Body).Decode(&body)
+	return body.Data.Result, err
 }

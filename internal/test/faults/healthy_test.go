@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,9 +18,7 @@ const healthyTime = 130 * time.Second
 
 // staysUneventful runs a light load without faults.
 func staysUneventful(s *testbed) {
-	s.must(os.WriteFile(filepath.Join(s.d.Dir, "prometheus.token"), []byte(s.tokens["prometheus"]), 0o600))
-	s.must(os.Link(s.ca(), filepath.Join(s.d.Dir, "ca.pem")))
-	checkAlerts := startPrometheus(s.t, s.d.Dir, s.ops, manualFile(s.t, "high-availability.md", "prometheus.yml"), len(s.nodes))
+	checkAlerts := startPrometheus(s.t, s.d.Dir, s.ops, s.prometheusConfig(), len(s.nodes))
 
 	var steady []*agent
 	for _, via := range []*netns.Host{s.leader, s.follower, s.balancer} {

@@ -76,15 +76,20 @@ func (m *machines) install() error {
 	return m.addHAProxy()
 }
 
-func (m *machines) createCredentials() error {
-	var names []string
+// certifiedNames returns the host names in the peer certificate and in the server certificate.
+func (m *machines) certifiedNames() (peer, server []string) {
 	for _, h := range m.nodes {
-		names = append(names, h.FullName())
+		peer = append(peer, h.FullName())
 	}
-	if err := m.d.issueCertificate("peers", "peer", names...); err != nil {
+	return peer, slices.Concat(peer, []string{m.balancer.FullName(), m.nginx.FullName(), m.service.FullName(), m.headless.FullName()})
+}
+
+func (m *machines) createCredentials() error {
+	peer, server := m.certifiedNames()
+	if err := m.d.issueCertificate("peers", "peer", peer...); err != nil {
 		return err
 	}
-	if err := m.d.issueCertificate("api", "server", append(names, m.balancer.FullName(), m.nginx.FullName(), m.service.FullName(), m.headless.FullName())...); err != nil {
+	if err := m.d.issueCertificate("api", "server", server...); err != nil {
 		return err
 	}
 	for name, permissions := range map[string]string{
@@ -120,6 +125,7 @@ func (m *machines) addNode(h *netns.Host) error {
 			"HOST=0.0.0.0", "PEER_LISTEN=0.0.0.0:7000", "REDIS_LISTEN=0.0.0.0:6380",
 			"AUTH_FILE=auth.json", "PEER_CERT=peers/peer.pem", "PEER_KEY=peers/peer-key.pem", "PEER_CA=peers/ca.pem",
 			"JOIN="+strings.Join(m.urls(m.nodes...), ","), "FIRST_NODE=n1", "JOIN_TOKEN="+m.tokens["node"])
+		command.Env = append(command.Env, m.d.Settings...)
 		if !m.d.PlainAPI {
 			command.Env = append(command.Env, "TLS_CERT=api/server.pem", "TLS_KEY=api/server-key.pem", "JOIN_CA="+m.ca())
 		}
@@ -235,6 +241,13 @@ func clientCommand(on *netns.Host, args ...string) *exec.Cmd {
 
 // start starts the nodes together, as the manual does, and then HAProxy.
 func (m *machines) start(ctx context.Context) error {
+	if err := m.startNodes(ctx); err != nil {
+		return err
+	}
+	return m.haproxy.Start(ctx)
+}
+
+func (m *machines) startNodes(ctx context.Context) error {
 	for _, h := range m.nodes {
 		if err := m.server(h).launch(); err != nil {
 			return err
@@ -245,7 +258,7 @@ func (m *machines) start(ctx context.Context) error {
 			return err
 		}
 	}
-	return m.haproxy.Start(ctx)
+	return nil
 }
 
 func (m *machines) close() {

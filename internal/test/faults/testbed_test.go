@@ -63,20 +63,12 @@ func startDeployment(t *testing.T, program, name string) *Deployment {
 	return startDeploymentAt(t, Site{Program: program}, name)
 }
 
-// startDeploymentAt is like startDeployment, but takes a site, whose directory it creates.
+// startDeploymentAt is like startDeployment, but takes a site. If the site has a directory, its files
+// remain after the test.
 func startDeploymentAt(t *testing.T, site Site, name string) *Deployment {
-	dir, err := os.MkdirTemp("", "holdfast-faults-")
-	if err != nil {
-		t.Fatal(err)
+	if site.Dir == "" {
+		site.Dir = dirKeptOnFailure(t)
 	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("the logs are in %s", dir)
-		} else {
-			os.RemoveAll(dir)
-		}
-	})
-	site.Dir = dir
 	d, err := Deployments[name](site)
 	if err != nil {
 		t.Fatal(err)
@@ -90,6 +82,21 @@ func startDeploymentAt(t *testing.T, site Site, name string) *Deployment {
 		t.Fatal(err)
 	}
 	return d
+}
+
+func dirKeptOnFailure(t *testing.T) string {
+	dir, err := os.MkdirTemp("", "holdfast-faults-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the logs are in %s", dir)
+		} else {
+			os.RemoveAll(dir)
+		}
+	})
+	return dir
 }
 
 // testbed is a running [Production] deployment in which one test directs agents.
