@@ -19,10 +19,10 @@ const locks = newClient();
 /** @type {Map<string, () => void>} */
 const releases = new Map();
 
-/** @type {(client: typeof locks, key: string, options: { exp?: number }) => Promise<void>} */
-async function hold(client, key, options) {
+/** @type {(client: typeof locks, key: string, options: { exp?: number }, ask?: object) => Promise<void>} */
+async function hold(client, key, options, ask) {
   const released = new Promise((release) => releases.set(key, release));
-  await client.withLock([key], options, async (signal) => {
+  await client.withLock([ask ?? key], options, async (signal) => {
     console.log("granted", key);
     signal.onabort = () => console.log("lost", key);
     await released;
@@ -32,10 +32,14 @@ async function hold(client, key, options) {
   console.log("released", key);
 }
 
-/** @type {Record<string, (key: string, ttl?: string) => Promise<void>>} */
+/** @type {Record<string, (key: string, ...args: string[]) => Promise<void>>} */
 const commands = {
   hold: (key) => hold(locks, key, {}),
   job: (key, ttl) => hold(newClient(), key, { exp: 1000 * Number(ttl) }),
+  share: (key, weight, limit) => hold(locks, key, {}, { key, mode: "shared", weight: Number(weight), limit: Number(limit) }),
+  async count(key) {
+    console.log("count", key, String(process.getActiveResourcesInfo().length));
+  },
   async release(key) {
     releases.get(key)();
   },
@@ -48,6 +52,6 @@ const commands = {
 
 console.log("started agent");
 for await (const line of createInterface({ input: process.stdin })) {
-  const [command, key, ttl] = line.split(" ");
-  commands[command](key, ttl).catch((error) => console.log("failed", key, String(error)));
+  const [command, key, ...args] = line.split(" ");
+  commands[command](key, ...args).catch((error) => console.log("failed", key, String(error)));
 }

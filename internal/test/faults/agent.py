@@ -1,7 +1,7 @@
 """An agent that uses the Python client, or redis-py if LOCKS_URL is set.
 
-With the argument "asyncio", it uses AsyncClient. agent_test.go describes the
-commands and the reports.
+With the argument "asyncio", it uses AsyncClient, and with "uvloop" it does so
+under uvloop. agent_test.go describes the commands and the reports.
 """
 
 import asyncio
@@ -9,10 +9,10 @@ import importlib
 import os
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from typing import Any
 
-from holdfast_lock import AsyncClient, Client, Event, Hold
+from holdfast_lock import AsyncClient, Client, Event, Hold, Key
 
 releases: dict[str, threading.Event] = {}
 
@@ -34,6 +34,10 @@ def job_hold(kind: type[Client | AsyncClient], key: str, ttl: str) -> Hold:
     return locks.hold(key, exp=int(ttl), on_lost=lambda: report(f"lost {key}"))
 
 
+def permits(key: str, weight: str, limit: str) -> Key:
+    return Key(key, "shared", int(limit), weight=int(weight))
+
+
 class HoldfastAgent:
     def __init__(self) -> None:
         self.locks = Client()
@@ -43,6 +47,12 @@ class HoldfastAgent:
 
     def job(self, key: str, ttl: str) -> None:
         self.work(key, job_hold(Client, key, ttl))
+
+    def share(self, key: str, weight: str, limit: str) -> None:
+        self.work(key, self.locks.hold(permits(key, weight, limit)))
+
+    def count(self, key: str) -> None:
+        report(f"count {key} {threading.active_count()}")
 
     def work(self, key: str, hold: Hold) -> None:
         with hold as held:
@@ -80,6 +90,31 @@ class AsyncAgent:
             report_event(key, event)
 
 
+class UvloopAgent(AsyncAgent):
+    """Runs all commands in one event loop, as a web server does."""
+
+    def __init__(self) -> None:
+        self.locks = AsyncClient()
+        self.loop = importlib.import_module("uvloop").new_event_loop()
+        threading.Thread(target=self.loop.run_forever, daemon=True).start()
+
+    def run(self, work: Coroutine[Any, Any, None]) -> None:
+        asyncio.run_coroutine_threadsafe(work, self.loop).result()
+
+    def hold(self, key: str) -> None:
+        self.run(self.work(key, self.locks.hold(key)))
+
+    def job(self, key: str, ttl: str) -> None:
+        self.run(self.work(key, job_hold(AsyncClient, key, ttl)))
+
+    def share(self, key: str, weight: str, limit: str) -> None:
+        self.run(self.work(key, self.locks.hold(permits(key, weight, limit))))
+
+    def count(self, key: str) -> None:
+        tasks = len(asyncio.all_tasks(self.loop))
+        report(f"count {key} {threading.active_count() + tasks}")
+
+
 class RedisAgent:
     def __init__(self) -> None:
         # The test extracts this module from docs/migrate-from-redis.md.
@@ -104,6 +139,8 @@ def main() -> None:
     agent: HoldfastAgent | AsyncAgent | RedisAgent
     if "LOCKS_URL" in os.environ:
         agent = RedisAgent()
+    elif "uvloop" in sys.argv:
+        agent = UvloopAgent()
     else:
         agent = AsyncAgent() if "asyncio" in sys.argv else HoldfastAgent()
     report("started agent")

@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +26,7 @@ const agentArgument = "agent"
 type agentClient interface {
 	hold(key string, release <-chan struct{}) error
 	job(key string, ttl time.Duration, release <-chan struct{}) error
+	share(permits holdfast.Ask, release <-chan struct{}) error
 	watch(key string) error
 }
 
@@ -62,6 +64,14 @@ func runAgent() {
 				log.Fatal(err)
 			}
 			start(key, func(release <-chan struct{}) error { return locks.job(key, ttl, release) })
+		case "share":
+			permits := holdfast.Ask{Key: key, Mode: holdfast.Shared}
+			if _, err := fmt.Sscan(words[2]+" "+words[3], &permits.Weight, &permits.Limit); err != nil {
+				log.Fatal(err)
+			}
+			start(key, func(release <-chan struct{}) error { return locks.share(permits, release) })
+		case "count":
+			fmt.Println("count", key, runtime.NumGoroutine())
 		case "release":
 			close(releases[key])
 		case "watch":
@@ -91,7 +101,11 @@ func reportEvent(key string, kind holdfast.EventType, uid string) {
 type goAgent struct{ locks *client.Client }
 
 func (a goAgent) hold(key string, release <-chan struct{}) error {
-	return holdUntil(release, a.locks, key)
+	return holdUntil(release, a.locks, holdfast.Ask{Key: key})
+}
+
+func (a goAgent) share(permits holdfast.Ask, release <-chan struct{}) error {
+	return holdUntil(release, a.locks, permits)
 }
 
 func (goAgent) job(key string, ttl time.Duration, release <-chan struct{}) error {
@@ -100,19 +114,19 @@ func (goAgent) job(key string, ttl time.Duration, release <-chan struct{}) error
 		return err
 	}
 	defer locks.Close()
-	return holdUntil(release, locks, key, client.Exp(ttl))
+	return holdUntil(release, locks, holdfast.Ask{Key: key}, client.Exp(ttl))
 }
 
-func holdUntil(release <-chan struct{}, locks *client.Client, key string, options ...client.Option) error {
-	held, err := locks.Hold(context.Background(), holdfast.Keys(key), options...)
+func holdUntil(release <-chan struct{}, locks *client.Client, ask holdfast.Ask, options ...client.Option) error {
+	held, err := locks.Hold(context.Background(), []holdfast.Ask{ask}, options...)
 	if err != nil {
 		return err
 	}
-	fmt.Println("granted", key)
+	fmt.Println("granted", ask.Key)
 	select {
 	case <-release:
 	case <-held.Context().Done():
-		fmt.Println("lost", key)
+		fmt.Println("lost", ask.Key)
 		<-release
 	}
 	return errors.Join(held.Err(), held.Unlock(context.Background()))
@@ -140,6 +154,10 @@ func (a cliAgent) hold(key string, release <-chan struct{}) error {
 
 func (a cliAgent) job(key string, ttl time.Duration, release <-chan struct{}) error {
 	return a.runUntil(release, key, "--exp", ttl.String())
+}
+
+func (a cliAgent) share(permits holdfast.Ask, release <-chan struct{}) error {
+	return a.runUntil(release, permits.Key, "--shared", "--weight", fmt.Sprint(permits.Weight), "--limit", fmt.Sprint(permits.Limit))
 }
 
 func (a cliAgent) runUntil(release <-chan struct{}, key string, flags ...string) error {

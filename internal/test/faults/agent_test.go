@@ -22,11 +22,14 @@ import (
 //	hold KEY      waits for the lock, reports "granted KEY", and keeps renewing the lock
 //	job KEY TTL   is like hold, but with its own client and connections, and a TTL in seconds;
 //	              reports "lost KEY" as soon as the client tells the application to stop
+//	share KEY W L is like hold, but takes W permits of a semaphore with the limit L
 //	release KEY   unlocks, and reports "released KEY" if the lock was held until now
 //	watch KEY     reports "owner KEY UID" for each grant, and "gap KEY" for missed events
+//	count KEY     reports "count KEY N", where N is the number of goroutines, of Python's threads and
+//	              tasks, or of the resources that keep Node.js running
 //
 // An agent first reports "started agent". It reports an error as "failed KEY MESSAGE". The
-// implementations are in agent_main_test.go, agent.py and agent.mjs.
+// implementations are in agent_main_test.go, agent.py, agent.mjs and ../goclients/agent.
 type agent struct {
 	*Process
 	commands io.Writer
@@ -119,6 +122,19 @@ func (a *agent) report(words ...string) string {
 		}
 	}
 	return ""
+}
+
+// forget discards the reports about key, so that the agent can use the key again.
+func (a *agent) forget(key string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	reports := a.reports.String()
+	a.reports.Reset()
+	for line := range strings.Lines(reports) {
+		if words := strings.Fields(line); len(words) < 2 || words[1] != key {
+			a.reports.WriteString(line)
+		}
+	}
 }
 
 // failure returns an error if a command for key has failed, or if the agent has exited.
