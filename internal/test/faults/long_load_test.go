@@ -61,7 +61,9 @@ func (r *longRun) takeTurns(ctx context.Context, agents []*agent, key string, tu
 func (r *longRun) judgeFailure(a *agent, began time.Time, err error) {
 	f, duringFault := r.faultSince(began)
 	reported := strings.HasPrefix(err.Error(), a.Name+" failed ")
-	if reported && duringFault && f.exceedsDefaultTTL {
+	// If go-redis retries a release whose reply was lost, the first attempt has already freed the key.
+	releasedTwice := a == r.goRedis && strings.Contains(err.Error(), "the release found the lock not held")
+	if reported && duringFault && (f.exceedsDefaultTTL || releasedTwice) {
 		r.logf("expected in the %s: %v", f.name, err)
 		return
 	}

@@ -22,6 +22,7 @@ var alertsOfFaults = map[string]time.Duration{
 	"HoldfastMajorityLost":   0,
 	"HoldfastNodesAway":      0,
 	"HoldfastNodeBehind":     0,
+	"HoldfastSplit":          0, // the last sample of a former leader counts until its next scrape
 	"HoldfastUnavailable":    5 * time.Minute,
 	"HoldfastLocksSlow":      5 * time.Minute,
 	"HoldfastLeaderUnsteady": 15 * time.Minute,

@@ -5,6 +5,7 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -71,6 +72,9 @@ func hold(mutex *redsync.Mutex, ttl time.Duration, release <-chan struct{}) erro
 		select {
 		case <-release:
 			_, err := mutex.Unlock()
+			if _, taken := errors.AsType[*redsync.ErrTaken](err); taken || errors.Is(err, redsync.ErrLockAlreadyExpired) {
+				return fmt.Errorf("the release found the lock not held: %w", err)
+			}
 			return err
 		case <-time.After(pause):
 		}
