@@ -23,9 +23,9 @@ type Status struct {
 func (Status) Help() string {
 	return `Prints the server's version, store and readiness, the numbers of locks and waiting
 requests, the request that has waited longest, and the cluster's nodes. A "problem" line
-reports a node that is down or has a failed disk, a full lock table or Redis backend, and
-each reason for which requests were rejected in the last minute. The output omits details
-that your access token has no permission to read, and says so if the token is not valid.
+reports a node that is down, a store that is full, slow or has failed, and each reason for
+which requests were rejected in the last minute. The output omits details that your access
+token has no permission to read, and says so if the token is not valid.
 
 Each server is tried once, and the exit status is 69 if none is ready. If several servers
 are given, the output also shows which of them are ready, and warns if they do not share

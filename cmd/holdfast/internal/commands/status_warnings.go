@@ -17,11 +17,12 @@ const recentRejection = time.Minute
 const seeRejections = "see docs/troubleshooting.md#requests-are-rejected"
 
 // conditions is what one server's metrics say about its ability to grant locks. Servers up to 1.4
-// report neither maxHolds nor rejections.
+// do not report maxHolds, storeSlow or rejections.
 type conditions struct {
 	store        string // as in --store
 	maxHolds     int    // zero means no limit
 	redisFull    bool
+	storeSlow    bool
 	peersRefused bool // new connections to other nodes fail
 	rejections   []rejection
 }
@@ -52,6 +53,8 @@ func conditionsIn(metrics []byte) conditions {
 			}
 		case "holdfast_max_holds":
 			c.maxHolds = int(value)
+		case "holdfast_store_slow":
+			c.storeSlow = value == 1
 		case "holdfast_redis_full":
 			c.redisFull = value == 1
 		case "holdfast_raft_connections_refused":
@@ -95,6 +98,9 @@ func (s *status) warnings() []string {
 // serverWarnings returns the problems that concern only the server with the given name.
 func (c *conditions) serverWarnings(server string) []string {
 	var warnings []string
+	if c.storeSlow {
+		warnings = append(warnings, "the store of "+server+" is slow; see docs/troubleshooting.md#locking-is-slow")
+	}
 	if c.peersRefused {
 		warnings = append(warnings, server+" cannot open new connections to other nodes; its log says why")
 	}

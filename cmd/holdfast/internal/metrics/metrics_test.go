@@ -41,6 +41,7 @@ func everything(raft raftstore.Stats, locks stats.Locks, err error) *Set {
 		return []rejections.Stats{{Reason: rejections.MaxHolds, Count: 4, Age: 3 * time.Second}, {Reason: rejections.MaxUnderWay}}
 	})
 	set.MaxHolds(1000)
+	set.SlowStore(func() bool { return true })
 	set.Log(func() uint64 { return 6 })
 	set.Requests(func() api.Stats {
 		return api.Stats{EventStreams: 3, Streams: 4, Requests: []stats.Outcome{{Operation: "lock", Outcome: "ok", Took: some.Read()}}}
@@ -131,7 +132,7 @@ func TestAllMetricsAreExposed(t *testing.T) {
 		`holdfast_auth_file_info{digest="0a1b2c3d"} 1`,
 		`holdfast_connections_rejected_total{port="http"} 8`, `holdfast_connections_rejected_total{port="redis"} 9`,
 		`holdfast_rejections_total{reason="max_holds"} 4`, `holdfast_rejections_total{reason="max_under_way"} 0`,
-		`holdfast_last_rejection_age_seconds{reason="max_holds"} 3`, `holdfast_max_holds 1000`,
+		`holdfast_last_rejection_age_seconds{reason="max_holds"} 3`, `holdfast_max_holds 1000`, `holdfast_store_slow 1`,
 		`holdfast_holds 7`, `holdfast_waiters 2`, `holdfast_oldest_waiter_seconds 1.5`,
 		`holdfast_grants_total 11`, `holdfast_extensions_total 12`, `holdfast_releases_total 13`, `holdfast_expiries_total 14`,
 		`holdfast_forced_releases_total 15`, `holdfast_deadlocks_total 16`,
