@@ -45,11 +45,16 @@ func TestProductionRejectionsAreReported(t *testing.T) {
 			if store == "redis" {
 				needs.Program(t, "redis-server", "redis-server")
 			}
+			if store == "durable" {
+				needs.Program(t, "strace", "strace")
+			}
 			r := startRejecting(t, program, store)
 			r.exceedOwnLimits()
 			r.wantAlerts()
 			r.exceedSharedLimits()
 			switch store {
+			case "durable":
+				r.fillDisk()
 			case "redis":
 				r.fillRedis()
 			case "cluster-3":
@@ -186,6 +191,29 @@ func (r *rejecting) fillRedis() {
 	setMaxMemory("0")
 }
 
+// fillDisk makes the server's writes fail for a while.
+func (r *rejecting) fillDisk() {
+	stop, err := r.process(r.Servers[r.server]).Inject("pwrite64,fsync,fdatasync:error=ENOSPC")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer stop()
+	// Writes fail only once strace has attached.
+	failed := eventually(func() bool {
+		return strings.HasPrefix(r.redis("SET report owner NX PX 600000"), "-") || strings.HasPrefix(r.redis("DEL report"), "-")
+	})
+	if !failed {
+		r.t.Fatal("the server keeps accepting writes, want an error reply")
+	}
+	r.wantLogged(`"msg":"rejecting requests","reason":"unavailable"`)
+	r.wantStatus("no space left on device")
+	for range 5 { // exceed 1% of the recent requests
+		r.redis("SET report owner NX PX 600000")
+	}
+	r.alerts["HoldfastNobodyReady"], r.alerts["HoldfastUnavailable"] = true, true
+	r.wantAlerts()
+}
+
 // stopNode stops the follower under test for a while.
 func (r *rejecting) stopNode() {
 	node := r.process(r.Servers[r.server])
@@ -240,21 +268,22 @@ func (r *rejecting) lock(uid string, keys ...string) {
 // wait sends a lock request that waits until closeAll is called.
 func (r *rejecting) wait(uid, key string) { r.sendLock(uid, []string{key}, 10*time.Minute) }
 
-// redis sends a command to the Redis port, and waits for its reply.
-func (r *rejecting) redis(command string) {
+// redis sends a command to the Redis port, and returns the first line of its reply.
+func (r *rejecting) redis(command string) string {
 	conn := r.send(r.Redis[r.server], "127.0.0.9", command+"\r\n")
 	defer conn.Close()
-	if _, err := bufio.NewReader(conn).ReadString('\n'); err != nil {
+	reply, err := bufio.NewReader(conn).ReadString('\n')
+	if err != nil {
 		r.t.Fatal(err)
 	}
+	return reply
 }
 
 func (r *rejecting) status() string {
-	out, err := r.run("status --server " + strings.Join(r.Servers, ","))
-	if err != nil {
-		return err.Error()
-	}
-	return out
+	command := exec.Command(r.Program, "status", "--server", strings.Join(r.Servers, ","))
+	command.Env = plainEnvironment()
+	out, err := command.CombinedOutput()
+	return fmt.Sprintf("%s(error: %v)", out, err)
 }
 
 // wantReported checks the log and the status, and adds an alert for wantAlerts to expect.
