@@ -78,7 +78,11 @@ func hold(mutex *redsync.Mutex, ttl time.Duration, release <-chan struct{}) erro
 			return err
 		case <-time.After(pause):
 		}
+		began := time.Now()
 		extended, err := mutex.Extend()
+		if took := time.Since(began); !extended || took > time.Second {
+			log.Printf("the renewal of %s took %v; error: %v", mutex.Name(), took, err)
+		}
 		switch {
 		case extended:
 			pause = ttl / 3
