@@ -1,6 +1,7 @@
 package redisapi
 
 import (
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -30,7 +31,10 @@ const (
 )
 
 // errDisconnected cancels the lock requests of a client that has closed its sending side.
-var errDisconnected = holdfast.Unavailable(nil, "the client has closed its side of the connection")
+var errDisconnected = holdfast.Unavailable(errHungUp, "the client has closed its side of the connection")
+
+// errHungUp is the cause of errDisconnected. It also identifies the copies that [holdfast.Unknown] makes.
+var errHungUp = errors.New("the client has disconnected")
 
 // progress lets the watchdog measure how long a connection's current batch has been running.
 type progress struct {

@@ -1,0 +1,76 @@
+package redisapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast"
+)
+
+// An outage can end between two commands of a pipeline. A release would then succeed although the
+// write in front of it has failed, and a client that resends the pipeline, as go-redis does, would
+// repeat that write without the lock. Two rules prevent this:
+//
+//  1. Once an outage has failed a job, the later stages of its batch fail without running.
+//  2. If a data write has failed in either way, so do the following batches, until the server has
+//     caught up with the client's input. The server cannot see where a pipeline ends, and one pipeline
+//     can form several batches.
+//
+// Rule 2 is limited to data writes, so that the independent callers of a shared connection do not
+// lose their renewals and releases merely because another caller's lock command has failed.
+
+// maxSkipTime limits rule 2, so that a client that never stops sending is served again.
+const maxSkipTime = 3 * time.Second
+
+const errSkipped = errorReply("TRYAGAIN the service was unavailable for an earlier command on this connection")
+
+// isOutage reports whether a command has failed with err because the store could not be reached.
+func (a *access) isOutage(err error) bool {
+	if _, isReply := errors.AsType[errorReply](err); isReply {
+		return false
+	}
+	if a.lockCtx.Err() != nil && (errors.Is(err, errHungUp) || errors.Is(err, context.Canceled)) {
+		return false // a disconnected client acquires nothing, but its releases still apply
+	}
+	rejection, known := errors.AsType[*holdfast.Error](err)
+	if !known {
+		return true // the outcome is unknown; see toErrorReply
+	}
+	// A full Redis backend rejects new keys with the error code OOM, but serves renewals and releases.
+	full := rejection.Cause != nil && strings.HasPrefix(rejection.Cause.Error(), "OOM ")
+	return rejection.Code == holdfast.CodeUnavailable && !full
+}
+
+// skip makes jobs fail without running. Jobs whose reply is already known keep it.
+func skip(jobs []*job) {
+	for _, j := range jobs {
+		if j.run != nil {
+			j.run, j.reply, j.hitOutage = nil, errSkipped, true
+		}
+	}
+}
+
+// isSkipping reports whether rule 2 applies to the batch that is about to run.
+func (c *connection) isSkipping() bool {
+	return !c.skipUntil.IsZero() && time.Now().Before(c.skipUntil)
+}
+
+// planSkipping decides whether rule 2 applies to the batch after the given one. The skipped argument
+// says whether it has applied to the given batch, and hasNext is that of runBatch.
+//
+// planSkipping must be called before the replies are sent. Input that arrives after that may be the
+// client's retry, which has to run.
+func (c *connection) planSkipping(batch []*job, skipped, hasNext bool) {
+	lostWrite := slices.ContainsFunc(batch, func(j *job) bool { return j.hitOutage && j.kind == storesData })
+	switch {
+	case !skipped && !lostWrite:
+		c.skipUntil = time.Time{}
+	case !hasNext && !c.hasMore() && !hasUnreadInput(c.outbox):
+		c.skipUntil = time.Time{}
+	case !skipped:
+		c.skipUntil = time.Now().Add(maxSkipTime)
+	}
+}

@@ -1,0 +1,196 @@
+package redisapi
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast"
+	"holdfast/internal/locks/storeapi"
+	"holdfast/internal/stores/redisstore"
+	"holdfast/internal/test/needs"
+	"holdfast/internal/test/redistest"
+)
+
+// partlyDown is a store that fails the calls for keys that start with "down". To a pipeline, that
+// looks like an outage that ends immediately after it has failed a command.
+type partlyDown struct {
+	storeapi.Store
+	fail func(ctx context.Context) error
+}
+
+func noLeader(context.Context) error {
+	return holdfast.Unavailable(nil, "there is no leader at the moment")
+}
+
+func (s partlyDown) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
+	if strings.HasPrefix(keys[0], "down") {
+		return nil, s.fail(ctx)
+	}
+	return s.Store.GetMulti(ctx, keys)
+}
+
+func (s partlyDown) Lock(ctx context.Context, req holdfast.LockRequest) (holdfast.Grant, error) {
+	if strings.HasPrefix(req.Keys[0].Key, "down") {
+		return holdfast.Grant{}, s.fail(ctx)
+	}
+	return s.Store.Lock(ctx, req)
+}
+
+// sendAll sends the commands in one write, and returns their replies, which may be errors.
+func (c *testClient) sendAll(commands ...string) (replies []string) {
+	var all [][]string
+	for _, command := range commands {
+		all = append(all, strings.Fields(command))
+	}
+	c.send(all...)
+	for range commands {
+		replies = append(replies, c.receive())
+	}
+	return replies
+}
+
+// overTCPAndTLS runs test with a client of a server for the store that open returns.
+func overTCPAndTLS(t *testing.T, open func(*testing.T) storeapi.Store, test func(*testing.T, *testClient)) {
+	t.Run("TCP", func(t *testing.T) { test(t, dial(t, serve(t, open(t), Options{}))) })
+	t.Run("TLS", func(t *testing.T) {
+		options, connect := secure(t)
+		test(t, connect(serve(t, open(t), options)))
+	})
+}
+
+func TestReleaseFailsBehindACommandThatAnOutageHasFailed(t *testing.T) {
+	const write, release = "SET down/result 1 PX 60000", "DELIFEQ job me"
+	// These two commands fill the server's read buffer exactly, so the release stays in the socket.
+	const framing = len("*5\r\n$3\r\nSET\r\n$11\r\ndown/result\r\n$1\r\n1\r\n$2\r\nPX\r\n$5\r\n60000\r\n*2\r\n$4\r\nPING\r\n$4000\r\n\r\n")
+	filler := "PING " + strings.Repeat("x", firstBuffer-framing)
+	pipelines := map[string][]string{
+		"one batch":          {write, release},
+		"a failed read":      {"GET down/result", release},
+		"a full read buffer": {write, filler, release},
+		"too many commands":  append(append([]string{write}, strings.Split(strings.Repeat("PING,", 2*maxBatch)+"PING", ",")...), release),
+		"PUBLISH in between": {write, "PUBLISH results 1", release},
+		"BLPOP in between":   {write, "BLPOP signal 0.01", release},
+		"a write in MULTI":   {"MULTI", write, "EXEC", release},
+		"a release in MULTI": {write, "MULTI", release, "EXEC"},
+		"a skipped write":    {"GET down/result", "SET result 1 PX 60000", "PUBLISH results 1", release},
+	}
+	for outcome, fail := range map[string]func(context.Context) error{"no effect": noLeader, "unknown": func(context.Context) error { return errLost }} {
+		open := func(t *testing.T) storeapi.Store { return partlyDown{newMemory(t), fail} }
+		for name, commands := range pipelines {
+			t.Run(outcome+"/"+name, func(t *testing.T) {
+				overTCPAndTLS(t, open, func(t *testing.T, c *testClient) {
+					c.expect("SET job me NX PX 60000", "+OK")
+					replies := c.sendAll(commands...)
+					if got := replies[len(replies)-1]; !strings.HasPrefix(got, "-TRYAGAIN ") {
+						t.Errorf("the last command got %s, want TRYAGAIN", got)
+					}
+					c.expect(release, "1") // the lock is still held, and the retry runs
+				})
+			})
+		}
+	}
+}
+
+// On a shared connection, commands arrive while an earlier one is waiting for the store.
+func TestOnlyAFailedDataWriteStopsCommandsThatArriveLater(t *testing.T) {
+	for first, want := range map[string]string{"SET down/result 1 PX 60000": "-TRYAGAIN ", "SET down/lock you NX PX 60000": "1"} {
+		waiting, sent := make(chan struct{}), make(chan struct{})
+		c := dial(t, serve(t, partlyDown{newMemory(t), func(ctx context.Context) error {
+			close(waiting)
+			<-sent
+			time.Sleep(50 * time.Millisecond) // the kernel may still be delivering the release
+			return noLeader(ctx)
+		}}, Options{}))
+		c.expect("SET job me NX PX 60000", "+OK")
+		c.send(strings.Fields(first))
+		<-waiting
+		c.send([]string{"DEL", "job"})
+		close(sent)
+		c.receive()
+		if got := c.receive(); !strings.HasPrefix(got, want) {
+			t.Errorf("the release behind %q got %s, want %s", first, got, want)
+		}
+	}
+}
+
+func TestOrdinaryErrorsDoNotStopAPipeline(t *testing.T) {
+	for code, failure := range map[string]error{
+		"-WRONGTYPE ":   errWrongType,
+		"-NOPERM ":      &holdfast.Error{Code: holdfast.CodeForbidden},
+		"-UNSUPPORTED ": &holdfast.Error{Code: holdfast.CodeLimit},
+		"-TRYAGAIN ":    errContention,
+	} {
+		c := dial(t, serve(t, partlyDown{newMemory(t), func(context.Context) error { return failure }}, Options{}))
+		c.expect("SET job me NX PX 60000", "+OK")
+		if got := c.sendAll("INCR down/count", "DEL job"); !strings.HasPrefix(got[0], code) || got[1] != "1" {
+			t.Errorf("got %q, want %s and 1", got, code)
+		}
+	}
+}
+
+func TestFullRedisServesRenewalsAndReleasesBehindARejectedWrite(t *testing.T) {
+	backend := redistest.Start(t)
+	store, err := redisstore.New(t.Context(), redisstore.Options{URL: backend.URL(), Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { store.Close() })
+	c := dial(t, serve(t, store, Options{}))
+	c.expect("SET job me NX PX 60000", "+OK")
+	backend.Do("CONFIG", "SET", "maxmemory", "1")
+	got := c.sendAll("SET result 1 PX 60000", "MSET a 1 b 2", "PEXPIRE job 90000", "DEL job")
+	if !strings.Contains(got[0], "OOM") || !strings.Contains(got[1], "OOM") || got[2] != "1" || got[3] != "1" {
+		t.Errorf("got %q, want two OOM errors, 1 and 1", got)
+	}
+}
+
+func TestReleaseAppliesBehindACommandThatADisconnectHasCanceled(t *testing.T) {
+	for _, mark := range []func(error) error{func(err error) error { return err }, holdfast.Unknown} {
+		store := newMemory(t)
+		address := serve(t, partlyDown{store, func(ctx context.Context) error {
+			<-ctx.Done()
+			return mark(context.Cause(ctx))
+		}}, Options{})
+		c, other := dial(t, address), dial(t, address)
+		c.expect("SET job me NX PX 60000", "+OK")
+		c.send(strings.Fields("SET down/lock me NX PX 60000"), strings.Fields("GET job"), strings.Fields("DEL job"))
+		c.conn.Close()
+		eventually(t, "the lock is still held, want it released", func() bool { return other.do("EXISTS job") == "0" })
+	}
+}
+
+func TestRandomPipelinesStopAtAnOutage(t *testing.T) {
+	seed := needs.Seed(t)
+	for name, open := range everyStore {
+		t.Run(name, func(t *testing.T) {
+			store := &periodRecorder{Store: open(t), periods: map[string]period{}}
+			c, random := dial(t, serve(t, partlyDown{store, noLeader}, Options{})), rand.New(rand.NewPCG(seed, 0))
+			for range needs.Cases(30, 150) {
+				length := 2 + random.IntN(11)
+				failing := random.IntN(length)
+				var kinds string
+				var keys, commands []string
+				for i := range length {
+					kind, key := "RDL"[random.IntN(3)], fmt.Sprint("job/", i)
+					if i == failing {
+						key = "down"
+					}
+					choices := pipelineCommands[kind]
+					kinds, keys = kinds+string(kind), append(keys, key)
+					commands = append(commands, strings.Replace(choices[random.IntN(len(choices))], " KEY", " "+key, 1))
+				}
+				replies := c.sendAll(commands...)
+				for i, key := range keys {
+					ran := store.take(key) != period{}
+					if i > failing && mustFollow(kinds, failing, i) && (ran || !strings.HasPrefix(replies[i], "-TRYAGAIN ")) {
+						t.Fatalf("%q got %s, want TRYAGAIN without a call of the store, in the pipeline %q", commands[i], replies[i], commands)
+					}
+				}
+			}
+		})
+	}
+}
