@@ -22,7 +22,11 @@ import (
 // immediately and the keys go to the next waiter.
 
 const (
-	minOwner     = 16 // minimum length of the value, so that clients do not collide by chance
+	minOwner = 16 // minimum length of the value, so that clients do not collide by chance
+	// ownerHashBytes is how much of the value's hash forms the UID. It must never change: all servers
+	// have to derive the same UID from a value.
+	ownerHashBytes = 16
+
 	keepPosition = time.Second
 )
 
@@ -79,7 +83,7 @@ func (s *session) lockRequest(args, keys []string) (holdfast.LockRequest, error)
 		return holdfast.LockRequest{}, errorf("timeout is negative")
 	}
 	sum := sha256.Sum256([]byte(value))
-	owner := s.uidPrefix() + hex.EncodeToString(sum[:minOwner])
+	owner := s.uidPrefix() + hex.EncodeToString(sum[:ownerHashBytes])
 	return holdfast.LockRequest{UID: owner, Keys: holdfast.Keys(keys...), Exp: exp, Wait: wait, Note: noteOf(value)}.Normal()
 }
 
