@@ -127,12 +127,14 @@ func dial(option rueidis.ClientOption) (rueidis.Client, error) {
 
 // replace installs new clients and returns the previous ones that are no longer in use.
 func (c *Conn) replace(calls, subscriptions rueidis.Client) (old []rueidis.Client) {
-	for slot, client := range map[*atomic.Pointer[rueidis.Client]]rueidis.Client{&c.calls: calls, &c.subscriptions: subscriptions} {
+	install := func(slot *atomic.Pointer[rueidis.Client], client rueidis.Client) {
 		before := slot.Swap(&client)
 		if before != nil && *before != nil && *before != client {
 			old = append(old, *before)
 		}
 	}
+	install(&c.calls, calls)
+	install(&c.subscriptions, subscriptions)
 	return old
 }
 
