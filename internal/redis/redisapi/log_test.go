@@ -63,3 +63,23 @@ func TestAccessLogHasEachCommandWithoutItsArguments(t *testing.T) {
 		t.Errorf("%d lines for %d commands", i, len(steps))
 	}
 }
+
+func TestOnlyAKeyThatIsLeftWithoutATTLCausesTheWarning(t *testing.T) {
+	for command, want := range map[string]bool{
+		"EVAL redis.call('setnx',KEYS[1],1)redis.call('pexpire',KEYS[1],30000) 1 job":        false,
+		"EVAL redis.call('hincrby',KEYS[1],'me',1)redis.call('pexpire',KEYS[1],30000) 1 job": false,
+		"EVAL redis.call('setnx',KEYS[1],1)redis.call('del',KEYS[1]) 1 job":                  false,
+		"SETNX held 1": false,
+
+		"SETNX job 1":   true,
+		"HSET job me 1": true,
+		"PERSIST held":  true,
+	} {
+		var log logtest.Log
+		c := dial(t, serve(t, newMemory(t), Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}))
+		c.pipeline("SET held me NX PX 60000", command)
+		if got := strings.Contains(log.String(), "without a TTL"); got != want {
+			t.Errorf("%s: got a warning = %v, want %v", command, got, want)
+		}
+	}
+}

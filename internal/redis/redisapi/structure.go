@@ -128,7 +128,7 @@ func (tx *txn) setMembers(e *entry, kind string, members []member) error {
 		if _, name, _ := redisKey(e.key); jobQueues.MatchString(kind + " " + name + " " + members[0].name) {
 			return redislua.Unsupportedf("'%s' is about the jobs of a queue. "+redislua.OtherData, excerpt(name))
 		}
-		e.exp = tx.defaultTTL()
+		e.exp = tx.server.implicitTTL
 		// Lock libraries use hashes and sorted sets to list the owners of a lock, so creating one
 		// counts as acquiring a lock, like SET NX.
 		e.claimed = kind == hash || kind == sortedSet
