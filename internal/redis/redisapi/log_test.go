@@ -83,3 +83,24 @@ func TestOnlyAKeyThatIsLeftWithoutATTLCausesTheWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestScriptThatExceedsALimitIsLoggedOnce(t *testing.T) {
+	for script, want := range map[string]int{
+		"while true do end":           1,
+		"return ('a'):rep(100000)":    1,
+		strings.Repeat(" ", 20_000):   1,
+		"return redis.call('nosuch')": 0,
+	} {
+		var log logtest.Log
+		c := dial(t, serve(t, newMemory(t), Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}))
+		for range 3 {
+			c.send([]string{"EVAL", script, "0"})
+			if got := c.receive(); want > 0 && !strings.HasPrefix(got, "-UNSUPPORTED ") {
+				t.Errorf("%.30q: got %s, want UNSUPPORTED", script, got)
+			}
+		}
+		if got := strings.Count(log.String(), "a Redis script exceeded a limit"); got != want {
+			t.Errorf("%.30q: got %d log lines, want %d", script, got, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package redisapi
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,7 +60,7 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 	name, readOnly := strings.CutSuffix(name, readOnlySuffix)
 	if name == "EVAL" {
 		if read, err = s.server.scripts.Load(args[0]); err != nil {
-			return step{}, err
+			return step{}, s.logLimit(err)
 		}
 	} else {
 		read = s.server.scripts.Get(args[0])
@@ -89,10 +90,24 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 		one.run = func(tx *txn) (reply, error) {
 			defer func(database int) { tx.database, tx.readOnly = database, false }(tx.database)
 			tx.readOnly = readOnly
-			return read.Run(tx.do, keys, rest)
+			result, err := read.Run(tx.do, keys, rest)
+			return result, tx.logLimit(err)
 		}
 	}
 	return one, nil
+}
+
+// logLimit logs err if it is a [redislua.LimitError], and returns its reply. It returns other errors
+// unchanged. Some programs ignore the errors of their lock scripts, so the log may be the only sign.
+func (a *access) logLimit(err error) error {
+	limit, exceeded := errors.AsType[redislua.LimitError](err)
+	if !exceeded {
+		return err
+	}
+	if a.server.scriptLimitLog.Allow() {
+		a.server.options.Logger.Warn("a Redis script exceeded a limit and was rejected", "client", a.client, "error", limit.Error())
+	}
+	return limit.Reply
 }
 
 // onlyReads reports whether the source of script shows that it changes no key.
@@ -106,7 +121,7 @@ func manageScripts(s *session, _ *job, args []string) reply {
 	case word == "LOAD" && len(args) == 2:
 		read, err := s.server.scripts.Load(args[1])
 		if err != nil {
-			return toErrorReply(err)
+			return toErrorReply(s.logLimit(err))
 		}
 		return read.SHA
 	case word == "EXISTS" && len(args) > 1:

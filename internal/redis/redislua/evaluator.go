@@ -71,6 +71,9 @@ type evaluator struct {
 	depth  int
 	random randomState
 
+	comparisons int   // the work of pattern searches that does not add up to a step yet
+	exceeded    Error // the latest error for exceeding a limit
+
 	// line is the line number of the running statement. It is 0 while pcall itself is the running
 	// function, because pcall is built in and has no source line.
 	line    int
@@ -96,13 +99,17 @@ type aborted struct{ error }
 
 // Run runs the script with keys as KEYS and args as ARGV, and returns its result as a reply. It
 // calls do for each Redis command. If do returns an [Error], the script can catch it; any other
-// error ends the script and is returned unchanged.
+// error ends the script and is returned unchanged. A script that a limit stops returns a [LimitError].
 func (s *Script) Run(do Do, keys, args []string) (result any, err error) {
+	e := &evaluator{do: do}
 	defer func() {
 		switch failure := recover().(type) {
 		case nil:
 		case Error:
 			err = failure
+			if failure == e.exceeded {
+				err = LimitError{failure}
+			}
 		case *luaError:
 			err = failure.reply
 		case aborted:
@@ -111,7 +118,6 @@ func (s *Script) Run(do Do, keys, args []string) (result any, err error) {
 			panic(failure)
 		}
 	}()
-	e := &evaluator{do: do}
 	globals := &scope{variables: []variable{{"KEYS", tableOf(keys)}, {"ARGV", tableOf(args)}}}
 	if e.block(s.body, globals) != returned {
 		return nil, nil
@@ -148,7 +154,8 @@ func (e *evaluator) unsupported(format string, args ...any) Error {
 
 // exceeds returns the error for exceeding a limit that Redis does not have.
 func (e *evaluator) exceeds(format string, limit int) Error {
-	return Unsupportedf("script, line %d: "+format, e.line, limit)
+	e.exceeded = Unsupportedf("script, line %d: "+format, e.line, limit)
+	return e.exceeded
 }
 
 // step charges one step against maxSteps.
@@ -179,11 +186,16 @@ func (e *evaluator) allocate(bytes int) {
 // enter is called before evaluating a nested expression or block. It counts one step against
 // maxSteps and one level against maxDepth, and must be paired with leave.
 func (e *evaluator) enter() {
+	e.descend()
+	e.step()
+}
+
+// descend counts one level against maxDepth, and must be paired with leave.
+func (e *evaluator) descend() {
 	e.depth++
 	if e.depth > maxDepth {
 		panic(e.exceeds("it is nested more than %d deep", maxDepth))
 	}
-	e.step()
 }
 
 func (e *evaluator) leave() { e.depth-- }

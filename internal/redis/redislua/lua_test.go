@@ -218,6 +218,7 @@ func TestScriptsAreBounded(t *testing.T) {
 		`local t = {("a"):rep(9000):byte(1, -1)} while true do table.foreachi(t, rawequal) end`:                   "takes more than 10000 steps",
 		`return string.rep("a", 65000):find(string.rep("a", 30000) .. "b.")`:                                      "takes more than 10000 steps",
 		`return string.rep("a", 65000):find("[" .. string.rep("b", 65000) .. "a]*")`:                              "takes more than 10000 steps",
+		`return string.rep("a ", 200):find(string.rep("%f[a]", 10000) .. "b")`:                                    "takes more than 10000 steps",
 		`return string.rep("a", 60000):gsub(".*", string.rep("%0", 5000))`:                                        "a string of more than",
 		`local t, l = {[string.rep("a", 60000)] = {}}, {} for i = 1, 1000 do l[i] = t end return cjson.encode(l)`: "a string of more than",
 	} {
@@ -228,5 +229,17 @@ func TestScriptsAreBounded(t *testing.T) {
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("%.40s: took %v", script, took)
 		}
+	}
+}
+
+func TestScriptCanSplitManyKeyNamesWithAPattern(t *testing.T) {
+	const script = `local found = 0
+		for i = 1, 100 do
+			local kind = ("FileStoreManager:paths:write:0cc175b9c0f1b6a831c399e269772661"):match("(%a+):(%w+)$")
+			if kind == "write" then found = found + 1 end
+		end
+		return found`
+	if got := run(script); got != "100" {
+		t.Errorf("got %s, want 100", got)
 	}
 }

@@ -2,8 +2,15 @@ package redislua
 
 import "strings"
 
-// matcher matches text against a Lua pattern, such as ^(%w+):(%d*)$. Each attempt is charged to the
-// script as a step.
+// The work of a search is measured in comparisons of one character. These ratios keep a search that
+// reaches maxSteps about as short as other scripts that do; see BenchmarkRunaway.
+const (
+	comparisonsPerStep    = 64
+	comparisonsPerAttempt = 8 // for a call of matcher.match or matcher.special
+	setBytesPerComparison = 4 // for going through a set such as [a-z_]
+)
+
+// matcher matches text against a Lua pattern, such as ^(%w+):(%d*)$.
 type matcher struct {
 	e             *evaluator
 	text, pattern string
@@ -42,10 +49,20 @@ func (m *matcher) find(start int) (begin, end int) {
 	return 0, -1
 }
 
+// charge counts the given number of comparisons against maxSteps.
+func (m *matcher) charge(comparisons int) {
+	m.e.comparisons += comparisons
+	for m.e.comparisons >= comparisonsPerStep {
+		m.e.comparisons -= comparisonsPerStep
+		m.e.step()
+	}
+}
+
 // match matches m.pattern[p:] at the start of m.text[s:]. It returns the end of the match, or -1.
 func (m *matcher) match(s, p int) int {
-	m.e.enter()
+	m.e.descend()
 	defer m.e.leave()
+	m.charge(comparisonsPerAttempt)
 	for p < len(m.pattern) {
 		switch c := m.pattern[p]; {
 		case c == '(':
@@ -73,9 +90,6 @@ func (m *matcher) match(s, p int) int {
 			return -1
 		}
 		s, p = s+1, end
-		if s%64 == 0 {
-			m.e.step()
-		}
 	}
 	return s
 }
@@ -95,7 +109,6 @@ func (m *matcher) repeat(s, p, end int) int {
 		for n < maxCount && m.matchesAt(s+n, p, end) {
 			n++
 		}
-		m.e.scan(n)
 		for ; n >= minCount; n-- {
 			if found := m.match(s+n, end+1); found >= 0 {
 				return found
@@ -147,6 +160,7 @@ func (m *matcher) close(s, p int) int {
 // special matches %b(), %f[set] or a back-reference such as %1. It returns the length of the match,
 // or -1, and the index at which the pattern continues.
 func (m *matcher) special(s, p int) (length, next int) {
+	m.charge(comparisonsPerAttempt)
 	switch m.pattern[p] {
 	case 'b':
 		m.e.check(p+2 < len(m.pattern), "unbalanced pattern")
@@ -226,7 +240,7 @@ func (m *matcher) elementEnd(p int) int {
 		if c == '%' {
 			p++
 		} else if c == ']' && !first {
-			m.e.scan(p - begin)
+			m.charge((p - begin) / setBytesPerComparison)
 			return p
 		}
 	}
@@ -238,13 +252,14 @@ func (m *matcher) matchesAt(s, p, end int) bool {
 	if s >= len(m.text) {
 		return false
 	}
+	m.charge(1)
 	switch c := m.text[s]; m.pattern[p] {
 	case '.':
 		return true
 	case '%':
 		return inClass(m.pattern[p+1], c)
 	case '[':
-		m.e.scan(end - p)
+		m.charge((end - p) / setBytesPerComparison)
 		return inSet(m.pattern[p:end], c)
 	default:
 		return m.pattern[p] == c

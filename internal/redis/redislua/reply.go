@@ -17,6 +17,12 @@ type (
 // Error implements the error interface, so that commands can return an error reply as their error.
 func (e Error) Error() string { return string(e) }
 
+// LimitError reports that a script exceeds a limit that Redis does not have.
+type LimitError struct{ Reply Error }
+
+// Error returns the text of the reply.
+func (e LimitError) Error() string { return string(e.Reply) }
+
 // Errorf returns an Error with the code ERR.
 func Errorf(format string, args ...any) Error { return Error("ERR " + fmt.Sprintf(format, args...)) }
 

@@ -93,7 +93,8 @@ func (c *Cache) keep(used *Script) {
 	c.size += used.size
 }
 
-// Load parses text, unless it is already cached, and adds the script to the cache.
+// Load parses text, unless it is already cached, and adds the script to the cache. If text is too
+// long, it returns a [LimitError].
 func (c *Cache) Load(text string) (*Script, error) {
 	sha := sha1Hex(text)
 	if known := c.Get(sha); known != nil {
@@ -132,7 +133,7 @@ func (c *Cache) Flush() {
 
 func parseScript(text string) ([]ast.Stmt, error) {
 	if len(text) > maxScript {
-		return nil, Unsupportedf("a script of %d bytes; at most %d are allowed. "+OtherData, len(text), maxScript)
+		return nil, LimitError{Unsupportedf("a script of %d bytes; at most %d are allowed. "+OtherData, len(text), maxScript)}
 	}
 	body, err := parse.Parse(strings.NewReader(withoutShebang(text)), "script")
 	if err == nil {
