@@ -42,13 +42,7 @@ func TestRedisPortIsLinearizable(t *testing.T) {
 	if *only != "" && deployments[*only] == nil {
 		t.Skipf("this check runs only on %v", slices.Sorted(maps.Keys(deployments)))
 	}
-	binary := *program
-	if file, err := os.Stat(binary); binary == "" || err == nil && file.IsDir() {
-		binary, err = faults.Build(t.TempDir(), binary)
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	binary := serverBinary(t)
 	for name, start := range deployments {
 		if *only != "" && *only != name {
 			continue
@@ -61,6 +55,18 @@ func TestRedisPortIsLinearizable(t *testing.T) {
 			r.checkHistories()
 		})
 	}
+}
+
+// serverBinary returns the binary that -program selects, and builds it if necessary.
+func serverBinary(t *testing.T) string {
+	binary := *program
+	if file, err := os.Stat(binary); binary == "" || err == nil && file.IsDir() {
+		binary, err = faults.Build(t.TempDir(), binary)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return binary
 }
 
 // evidenceDir returns a temporary directory that is kept if the test fails.

@@ -17,6 +17,7 @@ The package consists only of tests:
 	history_test.go    the clients that record a history
 	confirm_test.go    the clients that confirm a lock by reading it
 	pipeline_test.go   the connections, which clients may share
+	outage_test.go     a separate check of pipelines during an outage
 	servers_test.go    the deployments and their leader changes
 */
 package redischeck
