@@ -27,13 +27,16 @@ const maxSkipTime = 3 * time.Second
 
 const errSkipped = errorReply("TRYAGAIN the service was unavailable for an earlier command on this connection")
 
-// isOutage reports whether a command has failed with err because the store could not be reached.
-func (a *access) isOutage(err error) bool {
+// isOutage reports whether a job of the given kind has failed with err because the store could not be
+// reached.
+func (a *access) isOutage(kind jobKind, err error) bool {
 	if _, isReply := errors.AsType[errorReply](err); isReply {
 		return false
 	}
-	if a.lockCtx.Err() != nil && (errors.Is(err, errHungUp) || errors.Is(err, context.Canceled)) {
-		return false // a disconnected client acquires nothing, but its releases still apply
+	// The releases of a disconnected client still apply, unless the store has failed a data write in
+	// front of them. A canceled acquisition can end with any error, such as that of an election.
+	if a.lockCtx.Err() != nil && (kind != storesData || errors.Is(err, errHungUp) || errors.Is(err, context.Canceled)) {
+		return false
 	}
 	rejection, known := errors.AsType[*holdfast.Error](err)
 	if !known {

@@ -148,18 +148,32 @@ func TestFullRedisServesRenewalsAndReleasesBehindARejectedWrite(t *testing.T) {
 	}
 }
 
+// acquisitionsDown is like partlyDown, but serves all reads, which a disconnect does not cancel.
+type acquisitionsDown struct{ partlyDown }
+
+func (s acquisitionsDown) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
+	return s.Store.GetMulti(ctx, keys)
+}
+
 func TestReleaseAppliesBehindACommandThatADisconnectHasCanceled(t *testing.T) {
-	for _, mark := range []func(error) error{func(err error) error { return err }, holdfast.Unknown} {
-		store := newMemory(t)
-		address := serve(t, partlyDown{store, func(ctx context.Context) error {
+	for _, test := range []struct {
+		command string
+		fail    func(context.Context) error
+	}{
+		{"SET down/lock me NX PX 60000", context.Cause},
+		{"SET down/lock me NX PX 60000", noLeader},
+		{"SET down/result 1 PX 60000", context.Cause},
+		{"SET down/result 1 PX 60000", func(ctx context.Context) error { return holdfast.Unknown(context.Cause(ctx)) }},
+	} {
+		address := serve(t, acquisitionsDown{partlyDown{newMemory(t), func(ctx context.Context) error {
 			<-ctx.Done()
-			return mark(context.Cause(ctx))
-		}}, Options{})
+			return test.fail(ctx)
+		}}}, Options{})
 		c, other := dial(t, address), dial(t, address)
 		c.expect("SET job me NX PX 60000", "+OK")
-		c.send(strings.Fields("SET down/lock me NX PX 60000"), strings.Fields("GET job"), strings.Fields("DEL job"))
+		c.send(strings.Fields(test.command), strings.Fields("GET job"), strings.Fields("DEL job"))
 		c.conn.Close()
-		eventually(t, "the lock is still held, want it released", func() bool { return other.do("EXISTS job") == "0" })
+		eventually(t, test.command+": the lock is still held, want it released", func() bool { return other.do("EXISTS job") == "0" })
 	}
 }
 
