@@ -15,7 +15,7 @@ import (
 // validateRepeatedFlags rejects a repetition whose author must have meant every value to apply. For
 // any other flag that takes one value, the last one wins, so that a wrapper script can set defaults.
 func (c *Command) validateRepeatedFlags(parsed *kong.Context) error {
-	if len(givenValues(parsed, "schedule")) > 1 {
+	if len(slices.Compact(givenValues(parsed, "schedule"))) > 1 {
 		return exit.UsageError("--schedule: can be given only once; for several schedules, add one scheduler entry for each, with the same --key")
 	}
 	for _, name := range []string{"limit", "weight"} {
