@@ -27,6 +27,7 @@ func main() {
 	}
 	options.MaxRetries = 60
 	options.MinRetryBackoff, options.MaxRetryBackoff = 250*time.Millisecond, 250*time.Millisecond
+	options.DialerRetries, options.DialerRetryTimeout = 60, 250*time.Millisecond
 	locks := redsync.New(goredis.NewPool(redis.NewClient(options)))
 
 	fmt.Println("started agent")

@@ -27,6 +27,9 @@ func newRedsync(addr string) *redsync.Redsync {
 		MaxRetries:      60, // about 15 seconds
 		MinRetryBackoff: 250 * time.Millisecond,
 		MaxRetryBackoff: 250 * time.Millisecond,
+
+		DialerRetries:      60, // omit these two lines before go-redis 9.24
+		DialerRetryTimeout: 250 * time.Millisecond,
 	})))
 }
 
