@@ -15,12 +15,13 @@ import (
 // repeat that write without the lock. Two rules prevent this:
 //
 //  1. Once an outage has failed a job, the later stages of its batch fail without running.
-//  2. If a data write has failed in either way, so do the following batches, until the server has
-//     caught up with the client's input. The server cannot see where a pipeline ends, and one pipeline
-//     can form several batches.
+//  2. If a data write has failed in either way, and more input had already arrived when its batch
+//     started, the following batches fail too, until the server has caught up with the client's input.
+//     The server cannot see where a pipeline ends, and one pipeline can form several batches.
 //
-// Rule 2 is limited to data writes, so that the independent callers of a shared connection do not
-// lose their renewals and releases merely because another caller's lock command has failed.
+// The conditions of rule 2 spare the independent callers of a shared connection, whose commands pile up
+// while a batch waits for the store. Neither rule stops a renewal: it cannot hand a lock to another
+// owner, and some libraries lose the lock if one renewal fails.
 
 // maxSkipTime limits rule 2, so that a client that never stops sending is served again.
 const maxSkipTime = 3 * time.Second
@@ -47,10 +48,13 @@ func (a *access) isOutage(kind jobKind, err error) bool {
 	return rejection.Code == holdfast.CodeUnavailable && !full
 }
 
-// skip makes jobs fail without running. Jobs whose reply is already known keep it.
+// isRenewal reports whether lock libraries renew with the command called name, which changes only a TTL.
+func isRenewal(name string) bool { return name == "EXPIRE" || name == "PEXPIRE" }
+
+// skip makes jobs fail without running, except renewals. Jobs whose reply is already known keep it.
 func skip(jobs []*job) {
 	for _, j := range jobs {
-		if j.run != nil {
+		if j.run != nil && !j.renews {
 			j.run, j.reply, j.hitOutage = nil, errSkipped, true
 		}
 	}
@@ -60,6 +64,18 @@ func skip(jobs []*job) {
 func (c *connection) isSkipping() bool {
 	return !c.skipUntil.IsZero() && time.Now().Before(c.skipUntil)
 }
+
+// mayContinue reports whether batch, which is about to run, has a data write and may be only the
+// first part of a pipeline.
+func (c *connection) mayContinue(batch []*job, hasNext bool) bool {
+	if c.server.options.NonBlocking { // such a store has no outages
+		return false
+	}
+	return slices.ContainsFunc(batch, func(j *job) bool { return j.kind == storesData }) && (hasNext || c.hasPendingInput())
+}
+
+// hasPendingInput reports whether input has arrived that is not part of the current batch.
+func (c *connection) hasPendingInput() bool { return c.hasMore() || hasUnreadInput(c.outbox) }
 
 // planSkipping decides whether rule 2 applies to the batch after the given one. The skipped argument
 // says whether it has applied to the given batch, and hasNext is that of runBatch.
@@ -71,7 +87,7 @@ func (c *connection) planSkipping(batch []*job, skipped, hasNext bool) {
 	switch {
 	case !skipped && !lostWrite:
 		c.skipUntil = time.Time{}
-	case !hasNext && !c.hasMore() && !hasUnreadInput(c.outbox):
+	case !hasNext && !c.hasPendingInput():
 		c.skipUntil = time.Time{}
 	case !skipped:
 		c.skipUntil = time.Now().Add(maxSkipTime)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -95,24 +96,49 @@ func TestReleaseFailsBehindACommandThatAnOutageHasFailed(t *testing.T) {
 	}
 }
 
-// On a shared connection, commands arrive while an earlier one is waiting for the store.
-func TestOnlyAFailedDataWriteStopsCommandsThatArriveLater(t *testing.T) {
+func TestOnlyAFailedDataWriteStopsTheNextBatch(t *testing.T) {
 	for first, want := range map[string]string{"SET down/result 1 PX 60000": "-TRYAGAIN ", "SET down/lock you NX PX 60000": "1"} {
-		waiting, sent := make(chan struct{}), make(chan struct{})
-		c := dial(t, serve(t, partlyDown{newMemory(t), func(ctx context.Context) error {
-			close(waiting)
-			<-sent
-			time.Sleep(50 * time.Millisecond) // the kernel may still be delivering the release
-			return noLeader(ctx)
-		}}, Options{}))
+		c := dial(t, serve(t, partlyDown{newMemory(t), noLeader}, Options{}))
 		c.expect("SET job me NX PX 60000", "+OK")
-		c.send(strings.Fields(first))
-		<-waiting
-		c.send([]string{"DEL", "job"})
-		close(sent)
-		c.receive()
-		if got := c.receive(); !strings.HasPrefix(got, want) {
+		commands := slices.Concat([]string{first}, slices.Repeat([]string{"PING"}, maxBatch), []string{"DEL job"})
+		if got := c.sendAll(commands...)[maxBatch+1]; !strings.HasPrefix(got, want) {
 			t.Errorf("the release behind %q got %s, want %s", first, got, want)
+		}
+	}
+}
+
+// On a shared connection, other callers' commands arrive while a write is waiting for the store.
+func TestCommandsThatArriveDuringAFailingWriteRun(t *testing.T) {
+	waiting, sent := make(chan struct{}), make(chan struct{})
+	c := dial(t, serve(t, partlyDown{newMemory(t), func(ctx context.Context) error {
+		close(waiting)
+		<-sent
+		time.Sleep(50 * time.Millisecond) // the kernel may still be delivering the release
+		return noLeader(ctx)
+	}}, Options{}))
+	c.expect("SET job me NX PX 60000", "+OK")
+	c.send(strings.Fields("SET down/result 1 PX 60000"))
+	<-waiting
+	c.send([]string{"DEL", "job"})
+	close(sent)
+	c.receive()
+	if got := c.receive(); got != "1" {
+		t.Errorf("the release got %s, want 1", got)
+	}
+}
+
+func TestRenewalsRunBehindACommandThatAnOutageHasFailed(t *testing.T) {
+	const owned = `if redis.call("get", KEYS[1]) == ARGV[1] then `
+	renew := []string{"EVAL", owned + `return redis.call("pexpire", KEYS[1], 90000) end`, "1", "job", "me"}
+	renewOrRelease := []string{"EVAL", owned + `redis.call("pexpire", KEYS[1], 90000) return redis.call("del", KEYS[1]) end`, "1", "job", "me"}
+	for _, between := range []string{"PING", "PUBLISH results 1"} { // PUBLISH ends the batch
+		c := dial(t, serve(t, partlyDown{newMemory(t), noLeader}, Options{}))
+		c.expect("SET job me NX PX 60000", "+OK")
+		c.send(strings.Fields("SET down/result 1 PX 60000"), strings.Fields(between), strings.Fields("PEXPIRE job 90000"), renew, renewOrRelease)
+		c.receive()
+		c.receive()
+		if got := []string{c.receive(), c.receive(), c.receive()}; got[0] != "1" || got[1] != "1" || !strings.HasPrefix(got[2], "-TRYAGAIN ") {
+			t.Errorf("behind %s: got %q, want two renewals and TRYAGAIN", between, got)
 		}
 	}
 }
@@ -200,7 +226,8 @@ func TestRandomPipelinesStopAtAnOutage(t *testing.T) {
 				replies := c.sendAll(commands...)
 				for i, key := range keys {
 					ran := store.take(key) != period{}
-					if i > failing && mustFollow(kinds, failing, i) && (ran || !strings.HasPrefix(replies[i], "-TRYAGAIN ")) {
+					renews := isRenewal(strings.Fields(commands[i])[0])
+					if i > failing && !renews && mustFollow(kinds, failing, i) && (ran || !strings.HasPrefix(replies[i], "-TRYAGAIN ")) {
 						t.Fatalf("%q got %s, want TRYAGAIN without a call of the store, in the pipeline %q", commands[i], replies[i], commands)
 					}
 				}

@@ -86,6 +86,8 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 		one.anyKey = len(keys) == 0 || read.Selects
 		if readOnly || onlyReads(read) {
 			one.kind = readsOnly
+		} else {
+			one.renews = onlyRenews(read)
 		}
 		one.run = func(tx *txn) (reply, error) {
 			defer func(database int) { tx.database, tx.readOnly = database, false }(tx.database)
@@ -114,6 +116,12 @@ func (a *access) logLimit(err error) error {
 func onlyReads(script *redislua.Script) bool {
 	writes := func(name string) bool { return commands[name].effect != reads }
 	return script.Commands != nil && !slices.ContainsFunc(script.Commands, writes)
+}
+
+// onlyRenews reports whether the source of script shows that it changes nothing but TTLs.
+func onlyRenews(script *redislua.Script) bool {
+	changesMore := func(name string) bool { return commands[name].effect != reads && !isRenewal(name) }
+	return script.Commands != nil && !slices.ContainsFunc(script.Commands, changesMore)
 }
 
 func manageScripts(s *session, _ *job, args []string) reply {
