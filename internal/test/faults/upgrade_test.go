@@ -123,7 +123,7 @@ func underLoad(t *testing.T, d *Deployment, name string, script func()) {
 	if err != nil {
 		t.Error(err)
 	}
-	verdict := lincheck.Check(history, budget)
+	verdict := lincheck.Check(history, budget())
 	if err := verdict.Err(); err != nil {
 		t.Error(errors.Join(fmt.Errorf("during the %s: %w", name, err), verdict.Save(d.Dir)))
 	}
