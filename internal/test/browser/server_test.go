@@ -55,7 +55,7 @@ func (s *testServer) up() {
 	if s.address == "" {
 		s.address = listener.Addr().String()
 	}
-	handler := api.New(s.store, api.Options{Count: s.store.Count, Version: "v1.3.0", Logger: slog.New(slog.DiscardHandler)})
+	handler := api.New(s.store, api.Options{Count: s.store.Count, Version: "v1.5.0", Logger: slog.New(slog.DiscardHandler)})
 	server := &http.Server{Handler: s.wrap(handler), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
 	go server.Serve(listener)
 	s.down = func() {
