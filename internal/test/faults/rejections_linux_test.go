@@ -216,6 +216,7 @@ func (r *rejecting) fillDisk() {
 
 // stopNode stops the follower under test for a while.
 func (r *rejecting) stopNode() {
+	r.wantAlerts() // a restart resets the node's metrics, so Prometheus has to scrape them first
 	node := r.process(r.Servers[r.server])
 	if err := node.Terminate(); err != nil {
 		r.t.Fatal(err)
