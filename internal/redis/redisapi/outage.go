@@ -49,7 +49,9 @@ func (a *access) isOutage(kind jobKind, err error) bool {
 }
 
 // isRenewal reports whether lock libraries renew with the command called name, which changes only a TTL.
-func isRenewal(name string) bool { return name == "EXPIRE" || name == "PEXPIRE" }
+func isRenewal(name string) bool {
+	return name == "EXPIRE" || name == "PEXPIRE" || name == "EXPIREAT" || name == "PEXPIREAT"
+}
 
 // skip makes jobs fail without running, except renewals. Jobs whose reply is already known keep it.
 func skip(jobs []*job) {

@@ -143,6 +143,17 @@ func TestRenewalsRunBehindACommandThatAnOutageHasFailed(t *testing.T) {
 	}
 }
 
+// rueidislock renews with PEXPIREAT, and gives up its lock after one error.
+func TestRenewalsWithAnAbsoluteTimeRunBehindAFailedWrite(t *testing.T) {
+	until := time.Now().Add(time.Hour)
+	c := dial(t, serve(t, partlyDown{newMemory(t), noLeader}, Options{}))
+	c.expect("SET job me NX PX 60000", "+OK")
+	got := c.sendAll("SET down/result 1 PX 60000", fmt.Sprint("EXPIREAT job ", until.Unix()), fmt.Sprint("PEXPIREAT job ", until.UnixMilli()))
+	if got[1] != "1" || got[2] != "1" {
+		t.Errorf("got %q, want an error and two renewals", got)
+	}
+}
+
 func TestOrdinaryErrorsDoNotStopAPipeline(t *testing.T) {
 	for code, failure := range map[string]error{
 		"-WRONGTYPE ":   errWrongType,
