@@ -305,3 +305,18 @@ func TestFullTableDelaysTheDoneMarkForAtMostThePatience(t *testing.T) {
 		})
 	}
 }
+
+func TestDoneMarkIsNotRetriedIfTheRunItselfUsesUpTheLimit(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server := holdfasttest.Start(t)
+		server.Service.(*memory.Store).SetLimits(table.Limits{HoldsOfUID: 1})
+		m := newMachine(t, server, "")
+		m.owner, m.Patience = m.newOwner(), jobPatience
+		m.begin()
+		began := time.Now()
+		err := m.lockDone(t.Context(), m.locks)
+		if took := time.Since(began); holdfast.ErrorCode(err) != holdfast.CodeLimit || took > 0 {
+			t.Errorf("got %v after %v, want the code %q immediately", err, took, holdfast.CodeLimit)
+		}
+	})
+}
