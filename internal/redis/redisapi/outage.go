@@ -23,7 +23,8 @@ import (
 // while a batch waits for the store. Neither rule stops a renewal: it cannot hand a lock to another
 // owner, and some libraries lose the lock if one renewal fails.
 
-// maxSkipTime limits rule 2, so that a client that never stops sending is served again.
+// maxSkipTime limits rule 2, so that a client that never stops sending is served again. It counts from
+// the last sign of the outage, because renewals that wait for the store would otherwise use it up.
 const maxSkipTime = 3 * time.Second
 
 const errSkipped = errorReply("TRYAGAIN the service was unavailable for an earlier command on this connection")
@@ -56,9 +57,24 @@ func isRenewal(name string) bool {
 // skip makes jobs fail without running, except renewals. Jobs whose reply is already known keep it.
 func skip(jobs []*job) {
 	for _, j := range jobs {
-		if j.run != nil && !j.renews {
+		switch {
+		case j.run == nil:
+		case j.renews:
+			j.spared = true
+		default:
 			j.run, j.reply, j.hitOutage = nil, errSkipped, true
 		}
+	}
+}
+
+// execute runs j and stores its reply. A spared renewal gets a second attempt if the outage fails it.
+// The skipped jobs in front of it have taken no time, so its first attempt comes earlier in the outage
+// than if they had waited for the store. The job's hitOutage field stays set.
+func (j *job) execute() {
+	j.reply = j.run()
+	if j.spared && j.hitOutage {
+		j.reply = j.run()
+		j.hitOutage = true
 	}
 }
 
@@ -86,12 +102,13 @@ func (c *connection) hasPendingInput() bool { return c.hasMore() || hasUnreadInp
 // client's retry, which has to run.
 func (c *connection) planSkipping(batch []*job, skipped, hasNext bool) {
 	lostWrite := slices.ContainsFunc(batch, func(j *job) bool { return j.hitOutage && j.kind == storesData })
+	outageContinues := slices.ContainsFunc(batch, func(j *job) bool { return j.hitOutage && j.spared })
 	switch {
 	case !skipped && !lostWrite:
 		c.skipUntil = time.Time{}
 	case !hasNext && !c.hasPendingInput():
 		c.skipUntil = time.Time{}
-	case !skipped:
+	case !skipped || outageContinues:
 		c.skipUntil = time.Now().Add(maxSkipTime)
 	}
 }

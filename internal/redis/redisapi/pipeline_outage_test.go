@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -151,6 +152,56 @@ func TestRenewalsWithAnAbsoluteTimeRunBehindAFailedWrite(t *testing.T) {
 	got := c.sendAll("SET down/result 1 PX 60000", fmt.Sprint("EXPIREAT job ", until.Unix()), fmt.Sprint("PEXPIREAT job ", until.UnixMilli()))
 	if got[1] != "1" || got[2] != "1" {
 		t.Errorf("got %q, want an error and two renewals", got)
+	}
+}
+
+// downFor is a store that fails a number of reads, each of them after a delay.
+type downFor struct {
+	storeapi.Store
+	reads *atomic.Int32
+	delay time.Duration
+}
+
+func (s downFor) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
+	if s.reads.Add(-1) >= 0 {
+		time.Sleep(s.delay)
+		return nil, noLeader(ctx)
+	}
+	return s.Store.GetMulti(ctx, keys)
+}
+
+func TestOnlyARenewalAmongSkippedCommandsIsRetried(t *testing.T) {
+	const write, renew = "INCR count", "PEXPIRE job 90000"
+	for _, test := range []struct {
+		commands []string
+		failures int32
+		want     string
+	}{
+		{[]string{write, renew}, 2, "1"},
+		{[]string{write, renew}, 3, "-TRYAGAIN "},
+		{[]string{renew}, 1, "-TRYAGAIN "},
+	} {
+		store := downFor{Store: newMemory(t), reads: new(atomic.Int32)}
+		c := dial(t, serve(t, store, Options{}))
+		c.expect("SET job me NX PX 60000", "+OK")
+		store.reads.Store(test.failures)
+		if got := c.sendAll(test.commands...); !strings.HasPrefix(got[len(got)-1], test.want) {
+			t.Errorf("%q with %d failures: got %q, want %s for the renewal", test.commands, test.failures, got, test.want)
+		}
+	}
+}
+
+func TestReleaseFailsBehindRenewalsThatWaitForTheStore(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	store := downFor{Store: newMemory(t), reads: new(atomic.Int32), delay: maxSkipTime * 6 / 10}
+	c := dial(t, serve(t, store, Options{}))
+	c.expect("SET job me NX PX 60000", "+OK")
+	store.reads.Store(3) // the write, and both attempts of the renewal
+	// Each PUBLISH ends a batch.
+	got := c.sendAll("INCR count", "PUBLISH results 1", "PEXPIRE job 90000", "PUBLISH results 1", "DEL job")
+	if !strings.HasPrefix(got[4], "-TRYAGAIN ") {
+		t.Errorf("got %q, want TRYAGAIN for the release", got)
 	}
 }
 
