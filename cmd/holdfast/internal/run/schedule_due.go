@@ -18,7 +18,7 @@ import (
 const outcomeLookupTimeout = 5 * time.Second
 
 // nextDue returns when the job's next success is due, given that this run has just succeeded. It
-// fails only if no server is available.
+// fails only if no server is available. Canceling ctx skips the lookups.
 //
 // Any success clears the job's failure on the server. If the job's latest run is known not to be
 // done, a rerun of an earlier time therefore leaves that run due, which makes the job late.
@@ -30,7 +30,7 @@ func (c *Command) nextDue(ctx context.Context, locks *client.Client) (time.Time,
 	}
 	key := jobs.ScheduledKey(r.job, latest.At)
 	done, err := locks.Check(ctx, []string{key + jobs.DoneSuffix})
-	if isOutage(err) {
+	if isOutage(err) && ctx.Err() == nil {
 		return time.Time{}, err
 	}
 	var due time.Time
