@@ -125,6 +125,20 @@ class CertificatesTest(unittest.TestCase):
                 call.result()
         self.assertEqual(load.call_count, 1)
 
+    def test_event_loop_runs_while_a_task_waits_for_a_renewal(self):
+        self.enterContext(mock.patch.object(_certificates, "_LOAD_WAIT", 20))
+
+        async def call_during_load():
+            with self.slow_renewal():
+                call = asyncio.create_task(self.async_locks.check("a"))
+                began = time.monotonic()
+                await asyncio.sleep(0.3)
+                stall = time.monotonic() - began
+            self.assertLess(stall, 15, "the call has blocked the event loop")
+            await call  # fails with the previous certificate
+
+        asyncio.run(call_during_load())
+
     def test_threads_stop_waiting_for_a_load_that_is_stuck(self):
         with self.slow_renewal() as load:
             # The server rejects the previous certificate.
