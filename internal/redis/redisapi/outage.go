@@ -70,9 +70,12 @@ func skip(jobs []*job) {
 // execute runs j and stores its reply. A spared renewal gets a second attempt if the outage fails it.
 // The skipped jobs in front of it have taken no time, so its first attempt comes earlier in the outage
 // than if they had waited for the store. The job's hitOutage field stays set.
+//
+// An attempt that has reached its commit is never repeated. It may have ended the lock, as EXPIRE with a
+// TTL of 0 does, and the second attempt would then change the next owner's lock.
 func (j *job) execute() {
 	j.reply = j.run()
-	if j.spared && j.hitOutage {
+	if j.spared && j.hitOutage && j.failedToRead {
 		j.reply = j.run()
 		j.hitOutage = true
 	}

@@ -165,7 +165,7 @@ type downFor struct {
 func (s downFor) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, error) {
 	if s.reads.Add(-1) >= 0 {
 		time.Sleep(s.delay)
-		return nil, noLeader(ctx)
+		return nil, errLost // as when a read from the Redis backend times out
 	}
 	return s.Store.GetMulti(ctx, keys)
 }
@@ -178,8 +178,8 @@ func TestOnlyARenewalAmongSkippedCommandsIsRetried(t *testing.T) {
 		want     string
 	}{
 		{[]string{write, renew}, 2, "1"},
-		{[]string{write, renew}, 3, "-TRYAGAIN "},
-		{[]string{renew}, 1, "-TRYAGAIN "},
+		{[]string{write, renew}, 3, "-UNKNOWN "},
+		{[]string{renew}, 1, "-UNKNOWN "},
 	} {
 		store := downFor{Store: newMemory(t), reads: new(atomic.Int32)}
 		c := dial(t, serve(t, store, Options{}))
@@ -188,6 +188,35 @@ func TestOnlyARenewalAmongSkippedCommandsIsRetried(t *testing.T) {
 		if got := c.sendAll(test.commands...); !strings.HasPrefix(got[len(got)-1], test.want) {
 			t.Errorf("%q with %d failures: got %q, want %s for the renewal", test.commands, test.failures, got, test.want)
 		}
+	}
+}
+
+// handsOver is a store that loses the response to its first transaction, after another owner has taken the key.
+type handsOver struct {
+	partlyDown
+	next *testClient
+}
+
+func (s *handsOver) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
+	result, err := s.Store.Transact(ctx, t)
+	if next := s.next; next != nil {
+		s.next = nil
+		next.do("SET job you NX PX 60000")
+		err = holdfast.Unknown(errLost)
+	}
+	return result, err
+}
+
+func TestExpiryWithAnUnknownOutcomeIsNotRetried(t *testing.T) {
+	shared := newMemory(t)
+	other := dial(t, serve(t, shared, Options{}))
+	c := dial(t, serve(t, &handsOver{partlyDown{shared, noLeader}, other}, Options{}))
+	c.expect("SET job me NX PX 60000", "+OK")
+	if got := c.sendAll("SET down/result 1 PX 60000", "EXPIRE job 0"); !strings.HasPrefix(got[1], "-UNKNOWN ") {
+		t.Errorf("got %q, want UNKNOWN for the expiry", got)
+	}
+	if got := other.do("GET job"); !strings.Contains(got, "you") {
+		t.Errorf("the next owner's lock has the value %s, want you", got)
 	}
 }
 
