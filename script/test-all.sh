@@ -34,8 +34,9 @@ done
 export HOLDFAST_TEST_ALL=1 RAPID_SEED="${RAPID_SEED:-1}"
 
 # The slowest packages start first, so that the others fill the gaps. Many tests wait for servers,
-# so more of them run in parallel than a small machine has cores.
-phase race env CGO_ENABLED=1 go test -race -count=1 -vet=off -timeout 30m -parallel 4 \
+# so more of them run in parallel than a small machine has cores. By default, the race detector
+# delays the exit of every test binary by a second.
+phase race env CGO_ENABLED=1 GORACE="atexit_sleep_ms=100 ${GORACE:-}" go test -race -count=1 -vet=off -timeout 30m -parallel 4 \
 	./internal/stores/raftstore ./cmd/holdfast ./internal/test/faults ./internal/stores/redisstore ./...
 
 # These run after the Go tests and not beside them, so that neither starves the other on two cores.

@@ -133,7 +133,7 @@ HERE = Path(__file__).parent
 sys.path[:0] = [str(HERE.parent / "python")]
 
 # Number of concurrent scenarios. They spend most of their time waiting.
-AT_ONCE = 4
+AT_ONCE = 8
 
 # The setups that run in a private network.
 PRIVATE = "named", "nodes"

@@ -44,9 +44,9 @@ function installPlatforms(to) {
   };
 }
 
-/** Runs test files, two at a time, since most tests wait for servers. */
+/** Runs test files, four at a time, since most tests wait for servers. */
 function test(files, env) {
-  return run(process.execPath, ["--test", "--test-reporter=spec", "--test-concurrency=2", ...files], here, env);
+  return run(process.execPath, ["--test", "--test-reporter=spec", "--test-concurrency=4", ...files], here, env);
 }
 
 let passed;

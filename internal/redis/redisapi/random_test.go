@@ -11,7 +11,7 @@ import (
 // test binary without the race detector.
 func TestWithoutRaceDetector(t *testing.T) {
 	needs.Long(t)
-	racetest.RunWithout(t, "^TestRandom")
+	racetest.RunWithout(t, "^TestRandom.*Redis")
 }
 
 // cases returns the number of random cases: few in make test and with the race detector, otherwise all.
