@@ -57,27 +57,9 @@ func isRenewal(name string) bool {
 // skip makes jobs fail without running, except renewals. Jobs whose reply is already known keep it.
 func skip(jobs []*job) {
 	for _, j := range jobs {
-		switch {
-		case j.run == nil:
-		case j.renews:
-			j.spared = true
-		default:
+		if j.run != nil && !j.renews {
 			j.run, j.reply, j.hitOutage = nil, errSkipped, true
 		}
-	}
-}
-
-// execute runs j and stores its reply. A spared renewal gets a second attempt if the outage fails it.
-// The skipped jobs in front of it have taken no time, so its first attempt comes earlier in the outage
-// than if they had waited for the store. The job's hitOutage field stays set.
-//
-// An attempt that has reached its commit is never repeated. It may have ended the lock, as EXPIRE with a
-// TTL of 0 does, and the second attempt would then change the next owner's lock.
-func (j *job) execute() {
-	j.reply = j.run()
-	if j.spared && j.hitOutage && j.failedToRead {
-		j.reply = j.run()
-		j.hitOutage = true
 	}
 }
 
@@ -105,7 +87,7 @@ func (c *connection) hasPendingInput() bool { return c.hasMore() || hasUnreadInp
 // client's retry, which has to run.
 func (c *connection) planSkipping(batch []*job, skipped, hasNext bool) {
 	lostWrite := slices.ContainsFunc(batch, func(j *job) bool { return j.hitOutage && j.kind == storesData })
-	outageContinues := slices.ContainsFunc(batch, func(j *job) bool { return j.hitOutage && j.spared })
+	outageContinues := slices.ContainsFunc(batch, func(j *job) bool { return j.hitOutage && j.renews })
 	switch {
 	case !skipped && !lostWrite:
 		c.skipUntil = time.Time{}

@@ -170,27 +170,6 @@ func (s downFor) GetMulti(ctx context.Context, keys []string) ([]holdfast.Lock, 
 	return s.Store.GetMulti(ctx, keys)
 }
 
-func TestOnlyARenewalAmongSkippedCommandsIsRetried(t *testing.T) {
-	const write, renew = "INCR count", "PEXPIRE job 90000"
-	for _, test := range []struct {
-		commands []string
-		failures int32
-		want     string
-	}{
-		{[]string{write, renew}, 2, "1"},
-		{[]string{write, renew}, 3, "-UNKNOWN "},
-		{[]string{renew}, 1, "-UNKNOWN "},
-	} {
-		store := downFor{Store: newMemory(t), reads: new(atomic.Int32)}
-		c := dial(t, serve(t, store, Options{}))
-		c.expect("SET job me NX PX 60000", "+OK")
-		store.reads.Store(test.failures)
-		if got := c.sendAll(test.commands...); !strings.HasPrefix(got[len(got)-1], test.want) {
-			t.Errorf("%q with %d failures: got %q, want %s for the renewal", test.commands, test.failures, got, test.want)
-		}
-	}
-}
-
 // handsOver is a store that loses the response to its first transaction, after another owner has taken the key.
 type handsOver struct {
 	partlyDown
@@ -226,10 +205,10 @@ func TestReleaseFailsBehindRenewalsThatWaitForTheStore(t *testing.T) {
 	store := downFor{Store: newMemory(t), reads: new(atomic.Int32), delay: maxSkipTime * 6 / 10}
 	c := dial(t, serve(t, store, Options{}))
 	c.expect("SET job me NX PX 60000", "+OK")
-	store.reads.Store(3) // the write, and both attempts of the renewal
+	store.reads.Store(3) // the write and both renewals
 	// Each PUBLISH ends a batch.
-	got := c.sendAll("INCR count", "PUBLISH results 1", "PEXPIRE job 90000", "PUBLISH results 1", "DEL job")
-	if !strings.HasPrefix(got[4], "-TRYAGAIN ") {
+	got := c.sendAll("INCR count", "PUBLISH results 1", "PEXPIRE job 80000", "PEXPIRE job 90000", "PUBLISH results 1", "DEL job")
+	if !strings.HasPrefix(got[5], "-TRYAGAIN ") {
 		t.Errorf("got %q, want TRYAGAIN for the release", got)
 	}
 }
