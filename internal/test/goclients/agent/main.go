@@ -1,4 +1,4 @@
-// Command agent locks with redsync and go-redis, with the retry limits of docs/migrate-from-redis.md.
+// Command agent locks with redsync and go-redis, with the settings of docs/migrate-from-redis.md.
 // It connects to LOCKS_URL, and executes the commands hold, job, release and count that
 // internal/test/faults/agent_test.go describes.
 package main
@@ -27,6 +27,7 @@ func main() {
 	}
 	options.MaxRetries = 60
 	options.MinRetryBackoff, options.MaxRetryBackoff = 250*time.Millisecond, 250*time.Millisecond
+	options.ConnMaxIdleTime = 5 * time.Second
 	options.DialerRetries, options.DialerRetryTimeout = 60, 250*time.Millisecond
 	locks := redsync.New(goredis.NewPool(redis.NewClient(options)))
 

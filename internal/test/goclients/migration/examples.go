@@ -20,17 +20,22 @@ import (
 // ttl is the TTL of every lock. The guide suggests 30 seconds; a shorter one shortens the test.
 const ttl = 10 * time.Second
 
-func newRedsync(addr string) *redsync.Redsync {
-	return redsync.New(goredis.NewPool(redis.NewClient(&redis.Options{
+func lockOptions(addr string) *redis.Options {
+	return &redis.Options{
 		Addr:            addr,
 		ClientName:      "billing",
 		MaxRetries:      60, // about 15 seconds
 		MinRetryBackoff: 250 * time.Millisecond,
 		MaxRetryBackoff: 250 * time.Millisecond,
+		ConnMaxIdleTime: 5 * time.Second, // omit this line without TLS
 
 		DialerRetries:      60, // omit these two lines before go-redis 9.24
 		DialerRetryTimeout: 250 * time.Millisecond,
-	})))
+	}
+}
+
+func newRedsync(addr string) *redsync.Redsync {
+	return redsync.New(goredis.NewPool(redis.NewClient(lockOptions(addr))))
 }
 
 var (
