@@ -20,8 +20,9 @@ import (
 //     The server cannot see where a pipeline ends, and one pipeline can form several batches.
 //
 // The conditions of rule 2 spare the independent callers of a shared connection, whose commands pile up
-// while a batch waits for the store. Neither rule stops a renewal: it cannot hand a lock to another
-// owner, and some libraries lose the lock if one renewal fails.
+// while a batch waits for the store. Neither rule stops a renewal, because some libraries lose the lock
+// if one renewal fails. Renewals are recognized by command name, so one that ends the lock, such as
+// EXPIREAT with a past time, runs too.
 
 // maxSkipTime limits rule 2, so that a client that never stops sending is served again. It counts from
 // the last sign of the outage, because renewals that wait for the store would otherwise use it up.
