@@ -18,7 +18,7 @@ import (
 const outcomeLookupTimeout = 5 * time.Second
 
 // nextDue returns when the job's next success is due, given that this run has just succeeded. It
-// fails only if no server is available. Canceling ctx skips the lookups.
+// fails only if no server is available. Canceling ctx skips the lookups, with a warning.
 //
 // Any success clears the job's failure on the server. If the job's latest run is known not to be
 // done, a rerun of an earlier time therefore leaves that run due, which makes the job late.
@@ -40,6 +40,10 @@ func (c *Command) nextDue(ctx context.Context, locks *client.Client) (time.Time,
 	case !done && err == nil && now.Before(latest.Closes): // a done mark would outlast the window
 		due = latest.At.Add(c.LateAfter)
 	default:
+		if !done && ctx.Err() != nil {
+			fmt.Fprintf(os.Stderr, "holdfast: a signal interrupted the check of the job's latest run, so a failure of that run is no longer reported; "+
+				"if it has not succeeded, use the same command with -k %s\n", output.ShellWord(key))
+		}
 		return latest.Next.Add(c.LateAfter), nil
 	}
 	fmt.Fprintf(os.Stderr, "holdfast: the job's latest run is not done yet; to run it, use the same command with -k %s\n", output.ShellWord(key))
