@@ -136,8 +136,10 @@ const positionReserved = storeapi.DefaultGracePeriod
 // although getOp showed that earlierOp was queued first. Two shared requests are ordered only if
 // all requests for their key have the same limit.
 //
-// Three cases do not count as overtaking:
+// Four cases do not count as overtaking:
 //
+//   - The client of earlierOp replaced its stream during the call. If the request's turn came before
+//     it was resent, the server revoked the grant and passed the key to the next waiter (rule 9).
 //   - earlierOp took longer than positionReserved, so it may have lost its queue position.
 //   - earlierOp was retried, and the key may have been free for a whole TTL. The first attempt may
 //     have been granted without the client knowing. After that hold expired, the retry would have
@@ -150,7 +152,7 @@ func (d *invariantChecker) overtook(op, earlierOp, getOp *Op) bool {
 	// The wait may have been truncated to whole milliseconds.
 	duringWait := op.Return < earlierOp.Call+(earlierOp.Wait-1)*1e6
 	switch {
-	case op.Outcome != Done || earlierOp.GaveUp || shares && (unordered || earlierOp.Retried):
+	case op.Outcome != Done || earlierOp.GaveUp || earlierOp.MayRemainQueued || shares && (unordered || earlierOp.Retried):
 		return false
 	case earlierOp.Outcome == Locked:
 		return !earlierOp.Retried && duringWait // earlierOp stayed queued until its wait ran out
