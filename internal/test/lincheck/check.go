@@ -31,8 +31,8 @@ type visualization struct {
 	info  porcupine.LinearizationInfo
 }
 
-// Check checks that history obeys the rules. The budget argument limits how long Check searches for
-// a linearization of each group of keys. A search that runs out of time is reported as a problem.
+// Check checks that history obeys the rules. The budget argument limits each search for a
+// linearization of a group of keys. A group that remains undecided is reported as a problem.
 func Check(history []Op, budget time.Duration) *Verdict {
 	v := &Verdict{history: slices.Clone(history)}
 	for i := range v.history {
@@ -40,8 +40,9 @@ func Check(history []Op, budget time.Duration) *Verdict {
 	}
 	v.Problems = checkInvariants(history)
 	setFloors(v.history)
+	granted := earliestGrants(v.history)
 	for _, group := range groups(v.history) {
-		v.checkOrder(group, budget)
+		v.checkOrder(group, granted, budget)
 	}
 	return v
 }
@@ -263,9 +264,9 @@ func (s unionFind) join(a, b string) {
 
 // checkOrder searches for a linearization of the calls in g, and records a problem if it finds
 // none.
-func (v *Verdict) checkOrder(g group, budget time.Duration) {
+func (v *Verdict) checkOrder(g group, granted grantTimes, budget time.Duration) {
 	m := model()
-	result := porcupine.CheckOperationsTimeout(m, operations(g.ops), budget)
+	result := findOrder(m, g.ops, granted, budget)
 	switch result {
 	case porcupine.Unknown:
 		v.Problems = append(v.Problems, fmt.Sprintf("keys %s: within %v no order of the %d calls was found, nor that there is none",
