@@ -77,7 +77,11 @@ func TestWhichProcessesOutliveARun(t *testing.T) {
 	var runs sync.WaitGroup // the cases mostly sleep, so they all run at the same time
 	for i, c := range cases {
 		runs.Go(func() {
-			script := c.start + ` sh -c 'echo $$ >pid; exec sleep 300' & until test -s pid; do sleep 0.1; done; ` + c.end
+			script := c.start + ` sh -c 'echo $$ >pid; exec sleep 300' & `
+			if c.start == daemon {
+				script += "wait; " // until setsid has exited, its child is a worker
+			}
+			script += "until test -s pid; do sleep 0.1; done; " + c.end
 			args := append([]string{"run", "--server", server.URL(), "-k", strconv.Itoa(i), "--exp", "5m", "--"}, strings.Fields(c.wrapper)...)
 			run := exec.CommandContext(ctx, "holdfast", append(args, "sh", "-c", script)...)
 			run.Dir = t.TempDir()
