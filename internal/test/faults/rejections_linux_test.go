@@ -156,7 +156,11 @@ func (r *rejecting) exceedSharedLimits() {
 	for i := range 101 {
 		r.send(r.Redis[r.server], fmt.Sprint("127.0.0.", 5+i%4), "PING\r\n")
 	}
-	r.send(r.Redis[r.server], "127.0.0.5", "").Read(make([]byte, 1)) // returns once the server has rejected it
+	// The rejected connection need not be the last one, because the server may still be closing
+	// those of the previous step.
+	for _, conn := range r.open {
+		conn.Read(make([]byte, 1)) // returns once the server has served or rejected it
+	}
 	r.closeAll()
 	r.wantStatus("(reason max_connections)")
 	r.alerts["HoldfastConnectionsRejected"] = true
