@@ -21,7 +21,8 @@ def was_reset(proxy):
             error = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
             if error == errno.ECONNRESET:
                 return True
-    return False
+    # A socket reports its error only once, and a thread may have been reading.
+    return isinstance(proxy, Proxy) and bool(proxy.resets)
 
 
 class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
@@ -53,6 +54,13 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
 
     def current(self, locks):
         return f"http://{service_of(locks._settings).server}"
+
+    async def assert_moves(self, locks, old, new):
+        """Waits until the client has reset its connection to `old` and has
+        switched to `new`. It may do these in either order."""
+        await eventually_async(lambda: was_reset(old))
+        await eventually_async(lambda: self.current(locks) != old.url)
+        self.assertEqual(self.current(locks), new.url)
 
     @contextlib.asynccontextmanager
     async def waiting(self, locks):
@@ -91,8 +99,7 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
             async with self.waiting(locks):
                 first.freeze()
                 second.freeze()
-                await eventually_async(lambda: was_reset(first))
-                self.assertEqual(self.current(locks), self.server.url)
+                await self.assert_moves(locks, first, self.server)
 
     async def test_waiter_moves_while_races_are_paused(self):
         first = self.proxy()
@@ -100,16 +107,14 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
         async with self.waiting(locks):
             service_of(locks._settings).no_race_until = float("inf")
             first.freeze()
-            await eventually_async(lambda: was_reset(first))
-            self.assertEqual(self.current(locks), self.server.url)
+            await self.assert_moves(locks, first, self.server)
 
     async def test_waiter_moves_to_a_server_without_websockets(self):
         first, second = self.proxy(), self.proxy(HTTPProxy)
         locks = self.client([first.url, second.url])
         async with self.waiting(locks):
             first.freeze()
-            await eventually_async(lambda: was_reset(first))
-            self.assertEqual(self.current(locks), second.url)
+            await self.assert_moves(locks, first, second)
 
     async def test_call_without_a_wait_moves_too(self):
         first = self.proxy()
