@@ -207,8 +207,7 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
             with self.assertRaises(Unavailable):
                 await self.call(locks.lock, self.key)
             await eventually_async(lambda: was_reset(only))
-            # The keeper would keep trying this port, which a later test's
-            # proxy may get.
+            # The keeper would keep trying this port during later tests.
             service = service_of(locks._settings)
             await eventually_async(lambda: not service.leases)
             service.keeper._sweeps.clear()
