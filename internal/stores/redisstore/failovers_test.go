@@ -184,7 +184,7 @@ func (f *failovers) allReplayed() bool {
 // become ready.
 func (f *failovers) replaceServer() {
 	i := rand.IntN(len(f.servers))
-	next := &calledStore{Store: openKillable(f.t, f.proxies[i].URL())}
+	next := &calledStore{Store: openWithoutWaiting(f.t, f.proxies[i].URL())}
 	f.mu.Lock()
 	old := f.servers[i]
 	f.servers[i] = next

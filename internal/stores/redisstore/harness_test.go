@@ -36,8 +36,23 @@ func openQuick(t testing.TB, url string) *Store {
 	return s
 }
 
-// openKillable opens a store that the test ends with kill instead of Close.
+// openKillable opens a ready store that the test ends with kill instead of Close.
 func openKillable(t testing.TB, url string) *Store {
+	t.Helper()
+	s := openWithoutWaiting(t, url)
+	awaitReady(t, s)
+	return s
+}
+
+// awaitReady waits until s is ready. On a busy machine, the first connection can take longer than
+// the timeout in shortTimeouts, and New then returns a store that is still connecting.
+func awaitReady(t testing.TB, s *Store) {
+	t.Helper()
+	redistest.Eventually(t, "the store is ready", func() bool { return s.Ready(t.Context()) == nil })
+}
+
+// openWithoutWaiting opens a store that may not be ready. The caller must close it.
+func openWithoutWaiting(t testing.TB, url string) *Store {
 	t.Helper()
 	s, err := New(t.Context(), shortTimeouts(url))
 	if err != nil {

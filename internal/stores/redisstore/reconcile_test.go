@@ -53,6 +53,7 @@ func TestClaimLostInFailoverIsNotRevoked(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer s.Close()
+			awaitReady(t, s)
 			held := lock(t, s, "a", "x", time.Minute)
 			granted := startWaiting(t, s, "b", "x")
 			s.waiters.mu.Lock()

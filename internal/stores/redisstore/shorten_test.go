@@ -23,7 +23,6 @@ func TestShorterTimeToLiveSurvives(t *testing.T) {
 	server.Kill()
 	server.Start()
 	second := openQuick(t, server.URL())
-	redistest.Eventually(t, "the store is ready", func() bool { return second.Ready(t.Context()) == nil })
 	state, err := second.Get(t.Context(), "x")
 	if err != nil || len(state.Holders) != 1 || state.Holders[0].Version != token.Version {
 		t.Fatalf("%+v, %v: want the hold", state, err)

@@ -124,7 +124,9 @@ func TestTLSWithClientCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	lock(t, s, "a", "x", time.Minute)
-	if s := openQuick(t, url); s.Ready(t.Context()) == nil {
+	anonymous := openWithoutWaiting(t, url)
+	defer anonymous.Close()
+	if anonymous.Ready(t.Context()) == nil {
 		t.Error("the store is ready without a client certificate")
 	}
 	_, err = New(t.Context(), Options{URL: url + "&cert=" + client.Cert})
@@ -207,9 +209,6 @@ func TestSentinelFailover(t *testing.T) {
 	primary, replica, sentinels := startSentinels(t)
 	url := sentinelURL(sentinels)
 	s, other := openQuick(t, url), openQuick(t, url)
-	if err := s.Ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	var highest atomic.Uint64
 	var rounds, failed atomic.Int64
 	var traffic sync.WaitGroup

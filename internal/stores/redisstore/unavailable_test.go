@@ -214,7 +214,8 @@ func TestRedisRefuses(t *testing.T) {
 	// Otherwise the first grant of a waiter would fail in the middle of a script.
 	t.Run("no permission for channels", func(t *testing.T) {
 		server := redistest.Start(t, "--user", "app", "on", ">pw", "~{holdfast}:*", "+@all")
-		s := openQuick(t, "redis://app:pw@"+server.Addr())
+		s := openWithoutWaiting(t, "redis://app:pw@"+server.Addr())
+		defer s.Close()
 		redistest.Eventually(t, "Ready says so", func() bool {
 			err := s.Ready(t.Context())
 			return err != nil && strings.Contains(err.Error(), "Redis returned an error: ") && strings.Contains(err.Error(), "ACL permissions")
@@ -225,7 +226,8 @@ func TestRedisRefuses(t *testing.T) {
 // wantMessage opens a store that cannot use its Redis, and checks that Ready and Lock return this message.
 func wantMessage(t *testing.T, url, message string) {
 	t.Helper()
-	s := openQuick(t, url)
+	s := openWithoutWaiting(t, url)
+	defer s.Close()
 	redistest.Eventually(t, fmt.Sprintf("Ready says %q", message), func() bool {
 		err := s.Ready(t.Context())
 		return err != nil && strings.Contains(err.Error(), message)
@@ -349,7 +351,7 @@ func wantWorking(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	redistest.Eventually(t, "the store is ready", func() bool { return s.Ready(t.Context()) == nil })
+	awaitReady(t, s)
 	events, err := s.Watch(t.Context(), holdfast.WatchRequest{})
 	if err != nil {
 		t.Fatal(err)
