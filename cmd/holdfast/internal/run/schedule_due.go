@@ -4,12 +4,14 @@ package run
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/cmd/holdfast/internal/connect"
 	"holdfast/cmd/holdfast/internal/output"
 	"holdfast/internal/locks/jobs"
 )
@@ -33,16 +35,21 @@ func (c *Command) nextDue(ctx context.Context, locks *client.Client) (time.Time,
 	if isOutage(err) && ctx.Err() == nil {
 		return time.Time{}, err
 	}
+	var failed bool
+	var unknown error
+	if !done {
+		failed, unknown = hasFailed(ctx, locks, key)
+	}
 	var due time.Time
 	switch {
-	case !done && hasFailed(ctx, locks, key):
+	case failed:
 		due = now // the job is unhealthy already, so --late-after must not make it healthy again
 	case !done && err == nil && now.Before(latest.Closes): // a done mark would outlast the window
 		due = latest.At.Add(c.LateAfter)
 	default:
-		if !done && ctx.Err() != nil {
-			fmt.Fprintf(os.Stderr, "holdfast: a signal interrupted the check of the job's latest run, so a failure of that run is no longer reported; "+
-				"if it has not succeeded, use the same command with -k %s\n", output.ShellWord(key))
+		if unknown != nil {
+			fmt.Fprintf(os.Stderr, "holdfast: cannot tell whether the job's latest run has failed (%v), and such a failure is no longer reported; "+
+				"check that run with \"holdfast history\", and only if it has not succeeded, use the same command with -k %s\n", unknown, output.ShellWord(key))
 		}
 		return latest.Next.Add(c.LateAfter), nil
 	}
@@ -50,15 +57,36 @@ func (c *Command) nextDue(ctx context.Context, locks *client.Client) (time.Time,
 	return due, nil
 }
 
-// hasFailed reports whether the server knows that the last attempt at the run with the given key
-// failed. It returns false if the lookup fails, as it does without the "list" permission.
-func hasFailed(ctx context.Context, locks *client.Client, key string) bool {
-	ctx, cancel := context.WithTimeout(ctx, outcomeLookupTimeout)
+// hasFailed reports whether the last attempt at the run with the given key failed. If it cannot
+// tell, it returns an error that gives the reason in a few words.
+func hasFailed(ctx context.Context, locks *client.Client, key string) (bool, error) {
+	lookup, cancel := context.WithTimeout(ctx, outcomeLookupTimeout)
 	defer cancel()
-	summary, err := locks.Jobs(ctx, holdfast.JobsRequest{Prefix: key, Limit: 1})
-	if err != nil || len(summary.Jobs) == 0 {
-		return false
+	summary, err := locks.Jobs(lookup, holdfast.JobsRequest{Prefix: key, Limit: 1})
+	switch {
+	case err == nil:
+	case ctx.Err() != nil:
+		return false, errors.New("a signal interrupted the check")
+	case holdfast.ErrorCode(err) == holdfast.CodeForbidden:
+		return false, errors.New("the access token lacks the list permission")
+	case lookup.Err() != nil || isOutage(err):
+		return false, errors.New("no server responded in time")
+	default:
+		return false, errors.New(connect.Message(err))
 	}
-	last := summary.Jobs[0].Last
-	return last.Key == key && jobs.IsFailure(last.Outcome)
+	outcome := holdfast.JobNone
+	if len(summary.Jobs) > 0 && summary.Jobs[0].Last.Key == key {
+		outcome = summary.Jobs[0].Last.Outcome
+	}
+	switch {
+	case jobs.IsFailure(outcome):
+		return true, nil
+	case outcome == holdfast.JobSucceeded:
+		return false, nil
+	case summary.Partial:
+		return false, errors.New("with the Redis backend, each server knows only its own clients' runs")
+	case summary.Stale:
+		return false, errors.New("the server may lack recent runs")
+	}
+	return false, nil
 }

@@ -47,3 +47,25 @@ func TestStartThatFitsOnlyTheMachinesZoneIsRecognized(t *testing.T) {
 		}
 	}
 }
+
+func TestStartBetweenScheduledTimesIsOffSchedule(t *testing.T) {
+	for _, test := range []struct {
+		name, schedule, start string
+		want                  bool
+	}{
+		{"an early start", "0 2 * * *", "2027-03-02T01:59:30Z", false},
+		{"a slow start", "0 2 * * *", "2027-03-02T02:04:59Z", false},
+		{"a second time of day", "0 2 * * *", "2027-03-02T14:00:01Z", true},
+		{"every five minutes instead of ten", "*/10 * * * *", "2027-03-02T02:05:00Z", true},
+		{"every minute instead of every five", "*/5 * * * *", "2027-03-02T02:01:01Z", true},
+		{"a slow start of a frequent job", "* * * * *", "2027-03-02T02:01:50Z", false},
+		{"the repeated hour", "30 2 * * * Europe/Berlin", "2027-10-31T02:30:01+01:00", false},
+		{"the hour after the repeated one", "30 2 * * * Europe/Berlin", "2027-10-31T03:30:01+01:00", true},
+		{"the skipped hour", "30 2 * * * Europe/Berlin", "2027-03-28T03:00:01+02:00", false},
+	} {
+		start := moment(t, test.start)
+		if got := mustParse(t, test.schedule).Current(start).IsOffSchedule(start); got != test.want {
+			t.Errorf("%s: %q at %s: got %t, want %t", test.name, test.schedule, test.start, got, test.want)
+		}
+	}
+}
