@@ -47,6 +47,16 @@ def new_socket(service: Service, family: int, priority: bool) -> socket.socket:
     return service.reserve.open(family) if priority else socket.socket(family)
 
 
+def wrap(sock: socket.socket, server: Server) -> socket.socket:
+    """Prepares a connected socket for TLS, if `server` uses it. The caller
+    must make the TLS handshake."""
+    if context := server.tls_context():
+        return context.wrap_socket(
+            sock, server_hostname=server.name, do_handshake_on_connect=False
+        )
+    return sock
+
+
 def new_selector() -> selectors.BaseSelector:
     try:
         return selectors.DefaultSelector()
@@ -78,6 +88,13 @@ def connect(
     raise failure
 
 
+def finish_tls(sock: socket.socket) -> Steps[None]:
+    """Makes `sock` non-blocking, and completes its TLS handshake, if any."""
+    sock.setblocking(False)
+    if do_handshake := getattr(sock, "do_handshake", None):
+        yield from _when_ready(do_handshake)
+
+
 def exchange(
     sock: socket.socket, request: bytes
 ) -> Steps[tuple[Response, bytes]]:
@@ -100,13 +117,8 @@ def _establish(
         while not is_connected(sock):
             yield
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if context := server.tls_context():
-            sock = secure = context.wrap_socket(
-                sock, server_hostname=server.name,
-                do_handshake_on_connect=False,
-            )
-            secure.setblocking(False)
-            yield from _when_ready(secure.do_handshake)
+        sock = wrap(sock, server)
+        yield from finish_tls(sock)
         return sock
     except BaseException:
         sock.close()

@@ -6,12 +6,16 @@ import socket
 import ssl
 import subprocess
 import tempfile
+import time
 import unittest
 from unittest import mock
 
-from holdfast_lock import AsyncClient, Client, Unavailable, _sockets
+from holdfast_lock import (
+    AsyncClient, Client, Unavailable, _keeper, _race, _sockets,
+)
 
-from .harness import BINARY, Proxy, Server
+from .harness import BINARY, Proxy, Server, eventually
+from .test_stall import await_renewal
 
 
 def check(kind, url, tls):
@@ -33,6 +37,19 @@ class ClosingProxy(Proxy):
                 while client.recv(1 << 16):
                     pass
         super()._accept()
+
+
+class SlowProxy(Proxy):
+    """Forwards nothing during the first `delay` seconds of a connection."""
+
+    delay = 0
+
+    def _start(self, work, *arguments):
+        def delayed(delay):
+            time.sleep(delay)
+            work(*arguments)
+
+        super()._start(delayed, self.delay)
 
 
 class HandshakeTest(unittest.TestCase):
@@ -65,6 +82,60 @@ class HandshakeTest(unittest.TestCase):
         locks.check("a")
         proxy.forget()
         self.assertFalse(locks.check("a"))
+
+    def shorten_attempts(self):
+        """Gives a renewal attempt 0.4 s, and a handshake a minute."""
+        self.enterContext(mock.patch.object(_keeper, "RESPONSE_TIMEOUT", 0.4))
+        self.enterContext(mock.patch.object(_keeper, "ROUND", 0.1))
+        self.enterContext(mock.patch.object(_race, "RESPONSE_TIMEOUT", 60))
+
+    def hold(self, *urls):
+        """Returns a lock whose keeper has the client's only stream."""
+        tls = self.tls if urls[0].startswith("https:") else None
+        locks = Client(urls, tls=tls)
+        held = self.enterContext(locks.hold(self.id(), exp=600))
+        await_renewal(held)
+        locks.close()
+        return held
+
+    def survive_slow_handshakes(self, proxy, *urls):
+        self.shorten_attempts()
+        held = self.hold(*urls)
+        proxy.delay = 1.5
+        proxy.cut()
+        await_renewal(held)
+        await_renewal(held)
+        proxy.delay = 0
+
+    def test_tls_handshake_outlives_the_renewal_attempt(self):
+        proxy = SlowProxy(self.server.port)
+        self.survive_slow_handshakes(proxy, self.url_of(proxy))
+
+    def test_websocket_handshake_outlives_the_renewal_attempt(self):
+        plain = Server()
+        self.addCleanup(plain.remove)
+        proxy = SlowProxy(plain.port)
+        self.addCleanup(proxy.close)
+        self.survive_slow_handshakes(proxy, proxy.url)
+
+    def test_slow_handshake_continues_while_another_server_is_down(self):
+        proxy, down = SlowProxy(self.server.port), Proxy(self.server.port)
+        down.refuses = True
+        urls = self.url_of(proxy), self.url_of(down)
+        self.survive_slow_handshakes(proxy, *urls)
+
+    def test_silent_handshakes_do_not_delay_the_next_one(self):
+        self.shorten_attempts()
+        proxy = Proxy(self.server.port)
+        held = self.hold(self.url_of(proxy))
+        proxy.ignores = 3
+        proxy.cut()
+        eventually(lambda: not proxy.ignores)
+        await_renewal(held)
+        for abandoned in proxy.ignored:
+            abandoned.settimeout(30)
+            while abandoned.recv(1 << 16):  # until the client has closed it
+                pass
 
     def test_tls_timeout_of_eventlet_counts_as_a_timeout(self):
         sock = mock.Mock()
