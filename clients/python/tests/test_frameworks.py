@@ -35,7 +35,7 @@ PROGRAMS = examples_of(
     DOCS / "semaphores.md",
     DOCS / "read-write-locks.md",
 )
-EXAMPLES = PROGRAMS + examples_of(DOCS / "cron-jobs.md")
+EXAMPLES = PROGRAMS + examples_of(DOCS / "jobs-in-applications.md")
 
 
 def masked(text):
