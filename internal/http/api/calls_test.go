@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"holdfast"
+	"holdfast/internal/http/httpserver"
 	"holdfast/internal/test/apitest"
 )
 
@@ -25,7 +26,7 @@ func TestLockAnswersOneTokenForEachKeyInOrder(t *testing.T) {
 		{"with a note and a wait", `{"uid":"u","keys":"a","note":"n","wait":1}`, []string{"a"}, 1000},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := open(t)
+			s := openOver(t, openStore(t), Options{DefaultExp: holdfast.DefaultExp})
 			a := s.Post("/lock", test.body).WantStatus(200)
 			var grant struct {
 				Tokens []holdfast.Token
@@ -164,7 +165,8 @@ func TestDefaultExpIsConfigurable(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			fake := &fakeService{}
-			s := openOver(t, fake, test.options)
+			// openOver would replace the default.
+			s := apitest.Serve(t, fake, NewServer(New(fake, test.options)), (*httpserver.Server).Serve)
 			s.Post("/lock", `{"uid":"u","keys":"a"}`).WantStatus(200)
 			s.Post("/extend", `{"uid":"u"}`).WantStatus(200)
 			s.Post("/lock", `{"uid":"u","keys":"a","exp":7}`).WantStatus(200)

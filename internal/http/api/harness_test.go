@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net"
@@ -53,12 +54,14 @@ func openOver(t testing.TB, service storeapi.Store, options Options) *testServer
 	return openWith(t, service, options, (*httpserver.Server).Serve)
 }
 
-// openWith is like openOver, but calls run to serve the listener.
+// openWith is like openOver, but calls run to serve the listener. Unless options has a default TTL,
+// it is an hour, so that no lock expires while the machine stalls.
 func openWith(t testing.TB, service storeapi.Store, options Options, run func(*httpserver.Server, net.Listener) error) *testServer {
 	t.Helper()
 	if options.Logger == nil {
 		options.Logger = slog.New(slog.DiscardHandler)
 	}
+	options.DefaultExp = cmp.Or(options.DefaultExp, time.Hour)
 	handler := New(service, options)
 	s := &testServer{apitest.Serve(t, service, NewServer(handler), run), handler}
 	s.Client.Transport = &validatingTransport{t: t, next: s.Client.Transport}

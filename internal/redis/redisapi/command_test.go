@@ -21,7 +21,6 @@ import (
 func exchange(t *testing.T, address, text string) {
 	t.Helper()
 	a, b := dial(t, address), dial(t, address)
-	started := time.Now()
 	for line := range strings.Lines(text) {
 		command, want, found := strings.Cut(strings.TrimSpace(line), " → ")
 		if !found {
@@ -31,17 +30,7 @@ func exchange(t *testing.T, address, text string) {
 		if other, isOther := strings.CutPrefix(command, "b: "); isOther {
 			client, command = b, other
 		}
-		ttl, err := strconv.Atoi(want)
-		if !strings.HasPrefix(command, "TTL ") || err != nil || ttl <= 0 {
-			client.expect(command, want)
-			continue
-		}
-		// The server runs on the real clock, so a TTL may have fallen by the time that has passed.
-		reply := client.do(command)
-		least := max(0, ttl-int(time.Since(started).Seconds()+0.6)) // replies are rounded
-		if got, err := strconv.Atoi(reply); err != nil || got < least || got > ttl {
-			t.Errorf("%s: got %s, want %d to %d", command, reply, least, ttl)
-		}
+		client.expect(command, want)
 	}
 }
 

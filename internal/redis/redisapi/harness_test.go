@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -63,9 +64,10 @@ func newMemory(t testing.TB) *memory.Store {
 
 // testClient is a minimal Redis client that returns each reply as a string.
 type testClient struct {
-	t     testing.TB
-	conn  net.Conn
-	lines *bufio.Reader
+	t      testing.TB
+	conn   net.Conn
+	lines  *bufio.Reader
+	opened time.Time
 }
 
 func dial(t testing.TB, address string) *testClient {
@@ -75,7 +77,7 @@ func dial(t testing.TB, address string) *testClient {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	return &testClient{t, conn, bufio.NewReader(conn)}
+	return &testClient{t, conn, bufio.NewReader(conn), time.Now()}
 }
 
 // send sends commands in a single write. Each command is a list of words.
@@ -145,10 +147,17 @@ func (c *testClient) do(command string) string {
 }
 
 // expect sends command and checks the reply. If want ends in "…", only the part before it must
-// match.
+// match. The reply to TTL may be lower than want by the age of the connection.
 func (c *testClient) expect(command, want string) {
 	c.t.Helper()
 	got := c.do(command)
+	if ttl, err := strconv.Atoi(want); err == nil && ttl > 0 && strings.HasPrefix(command, "TTL ") {
+		least := max(0, ttl-int(time.Since(c.opened).Seconds()+0.6)) // replies are rounded
+		if left, err := strconv.Atoi(got); err != nil || left < least || left > ttl {
+			c.t.Errorf("%s: got %s, want %d to %d", command, got, least, ttl)
+		}
+		return
+	}
 	begin, open := strings.CutSuffix(want, "…")
 	if got != want && !(open && strings.HasPrefix(got, begin)) {
 		c.t.Errorf("%s: got %s, want %s", command, got, want)
