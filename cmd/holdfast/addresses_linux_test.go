@@ -2,17 +2,18 @@ package main
 
 import (
 	"fmt"
-	"net"
 	"net/http/httptest"
 	"net/http/httputil"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 
+	"holdfast/internal/test/freeport"
 	"holdfast/internal/test/needs"
 )
 
@@ -31,12 +32,7 @@ func TestEachAddressOfANameIsAServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listener, err := net.Listen("tcp", "127.0.0.2:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	listener.Close()
+	port := strconv.Itoa(freeport.Port(t))
 	var servers []*loggingServer
 	for _, address := range []string{"127.0.0.2", "127.0.0.3"} {
 		servers = append(servers, startLogging(t, nil, "holdfast", "serve", "-N", "-H", address, "-p", port, "--auth-file", auth))

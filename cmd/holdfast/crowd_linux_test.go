@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"net"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +12,7 @@ import (
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/test/freeport"
 	"holdfast/internal/test/needs"
 	"holdfast/internal/test/racetest"
 )
@@ -25,12 +26,7 @@ func TestCrowdOfClientsAtAServerWithFewFiles(t *testing.T) {
 		return
 	}
 	const running, crowd = 300, 2000
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	listener.Close()
+	port := strconv.Itoa(freeport.Port(t))
 	startLogging(t, nil, "sh", "-c", `ulimit -n 1024 && exec holdfast serve -N -H 127.0.0.1 -p "$0"`, port)
 	hold := func(key string) (*client.Client, *client.Held, error) {
 		c, err := client.Options{Patience: 5 * time.Second}.New("http://127.0.0.1:" + port)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/test/freeport"
 	"holdfast/internal/test/needs"
 )
 
@@ -13,13 +14,8 @@ import (
 func TestCurlProbesAFullServerOverHTTP2(t *testing.T) {
 	t.Parallel()
 	curl := needs.Program(t, "curl", "curl")
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := listener.Addr().String()
+	address := freeport.Address(t)
 	_, port, _ := net.SplitHostPort(address)
-	listener.Close()
 	startLogging(t, nil, "holdfast", "serve", "-N", "-H", "127.0.0.1", "-p", port, "--max-connections", "1")
 	only, err := net.Dial("tcp", address)
 	if err != nil {

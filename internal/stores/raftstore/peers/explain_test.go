@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/internal/access/certs"
+	"holdfast/internal/test/freeport"
 )
 
 // Either side may reject a certificate. The two sides then get errors of different types.
@@ -65,12 +66,7 @@ func TestExplainNamesCause(t *testing.T) {
 			t.Errorf("%s: %s", test.name, got)
 		}
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close()
-	_, err = New(Options{Network: &TCP{}}).Dial(t.Context(), ForRPC, Address("n1", l.Addr().String()))
+	_, err := New(Options{Network: &TCP{}}).Dial(t.Context(), ForRPC, Address("n1", freeport.Address(t)))
 	if got := Explain("n1", err); !strings.Contains(got, "refuses connections") {
 		t.Errorf("closed port: %s", got)
 	}
