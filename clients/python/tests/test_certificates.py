@@ -2,7 +2,9 @@
 
 import asyncio
 import contextlib
+import json
 import os
+import shutil
 import signal
 import ssl
 import subprocess
@@ -17,6 +19,11 @@ from unittest import mock
 from holdfast_lock import AsyncClient, Client, Error, _certificates
 
 from .harness import BINARY, Server, eventually, extend_soon
+
+# The Go client is tested with the same layouts.
+LAYOUTS = (
+    Path(__file__).parents[3] / "internal/access/certs/testdata/layouts.json"
+)
 
 
 class CertificatesTest(unittest.TestCase):
@@ -66,9 +73,9 @@ class CertificatesTest(unittest.TestCase):
     def write(self, name, data):
         (self.own / name).write_bytes(data)
 
-    def install(self, name):
-        self.write("cert.pem", self.read(f"{name}/{name}.pem"))
-        self.write("key.pem", self.read(f"{name}/{name}-key.pem"))
+    def install(self, name, to=Path()):
+        self.write(to / "cert.pem", self.read(f"{name}/{name}.pem"))
+        self.write(to / "key.pem", self.read(f"{name}/{name}-key.pem"))
 
     def accept_only(self, authority):
         self.server.kill()
@@ -189,6 +196,46 @@ class CertificatesTest(unittest.TestCase):
         self.assertRaises(Error, self.connect)
         self.install("new")
         self.connect()
+
+    def test_renewal_is_found_in_every_path_layout(self):
+        layouts = json.loads(LAYOUTS.read_text())
+        clients = {
+            case["name"]: self.deploy(layouts, case)
+            for case in layouts["cases"]
+        }
+        self.accept_only("new")
+        for name, locks in clients.items():
+            with self.subTest(name):
+                self.assertEqual(locks.get("a").key, "a")
+
+    def deploy(self, layouts, case):
+        """Returns a client that was created before the deployment of `case`
+        renewed its certificate."""
+        app = Path(tempfile.mkdtemp(dir=self.own))
+
+        def link(links):
+            for name, target in links.items():
+                (app / name).unlink(missing_ok=True)
+                (app / name).symlink_to(target.replace("$APP", str(app)))
+
+        for name in layouts["directories"]:
+            (app / name).mkdir(parents=True)
+        link(layouts["links"])
+        start = app / case["start"]
+        path = case["path"].replace("$APP", str(app))
+        self.install("old", start / path)
+        with contextlib.chdir(start), mock.patch.dict(os.environ, {
+            "PWD": "" if case.get("noPWD") else str(start),
+            "HOLDFAST_CA": str(self.own / "ca.pem"),
+            "HOLDFAST_CLIENT_CERT": f"{path}/cert.pem",
+            "HOLDFAST_CLIENT_KEY": f"{path}/key.pem",
+        }):
+            locks = Client(patience=0)
+        link(case.get("relink", {}))
+        for name in case.get("prune", []):
+            shutil.rmtree(app / name)
+        self.install("new", app / case["renewed"])
+        return locks
 
     def test_lock_survives_a_restart_after_a_renewal(self):
         with self.locks.hold("a", exp=600) as held:

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync/atomic"
 )
 
@@ -28,7 +29,8 @@ func Client(f Files) (*tls.Config, error) {
 	return config, nil
 }
 
-// absolute returns a name for the file that stays valid if the program changes its directory.
+// absolute returns a name for the file that stays valid if the program changes its directory, or
+// if a deployment deletes that directory.
 func absolute(name string) string {
 	if runtime.GOOS == "windows" {
 		// Windows resolves ".." as text, and a name can be relative to a drive.
@@ -38,13 +40,37 @@ func absolute(name string) string {
 		}
 		return full
 	}
-	dir, err := os.Getwd()
-	if err != nil || filepath.IsAbs(name) {
-		return name
+	if !filepath.IsAbs(name) {
+		dir, err := os.Getwd()
+		if err != nil {
+			return name
+		}
+		name = dir + "/" + name
 	}
-	// Cleaning the result would change the meaning of ".." after a symbolic link, which may be in
-	// either part.
-	return dir + "/" + name
+	return resolveDotDot(name)
+}
+
+// resolveDotDot removes each ".." from an absolute name, because the directory in front of it may be
+// deleted later. It follows a symbolic link only if ".." leaves that link. All other links stay in
+// the name, because a deployment or a renewal may replace them.
+func resolveDotDot(name string) string {
+	for range 255 { // links can form a cycle
+		before, after, found := strings.Cut(name, "/../")
+		if !found {
+			break
+		}
+		dir := filepath.Clean("/" + before)
+		target, err := os.Readlink(dir)
+		switch {
+		case err != nil:
+			name = filepath.Dir(dir) + "/" + after
+		case filepath.IsAbs(target):
+			name = target + "/../" + after
+		default:
+			name = filepath.Dir(dir) + "/" + target + "/../" + after
+		}
+	}
+	return name
 }
 
 // clientCertificate provides a client's current certificate. It is safe for concurrent use.

@@ -4,8 +4,10 @@ package certs
 
 import (
 	"crypto/tls"
+	"encoding/json"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -28,26 +30,56 @@ func TestClientReadsAKeyFromAPipeOnlyOnce(t *testing.T) {
 	}
 }
 
-func TestClientFindsARenewalThroughDotDotAfterASymbolicLink(t *testing.T) {
-	for _, test := range []struct{ name, workDir, prefix string }{
-		{"link in the working directory", "current", "../../"},
-		{"link in a relative name", ".", "current/../../"},
-		{"link in an absolute name", "releases", "$APP/current/../../"},
-	} {
-		t.Run(test.name, func(t *testing.T) {
+// The Python client is tested with the same layouts.
+func TestClientFindsARenewalInEveryPathLayout(t *testing.T) {
+	var layouts struct {
+		Directories []string
+		Links       map[string]string
+		Cases       []struct {
+			Name, Start, Path, Renewed string
+			NoPWD                      bool
+			Relink                     map[string]string
+			Prune                      []string
+		}
+	}
+	if err := json.Unmarshal(must[[]byte](t)(os.ReadFile("testdata/layouts.json")), &layouts); err != nil {
+		t.Fatal(err)
+	}
+	for _, test := range layouts.Cases {
+		t.Run(test.Name, func(t *testing.T) {
 			m := newMutualTLS(t, tls.RequireAndVerifyClientCert)
-			if err := os.MkdirAll(filepath.Join(m.dir, "releases/42"), 0o700); err != nil {
-				t.Fatal(err)
+			check := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
 			}
-			if err := os.Symlink("releases/42", filepath.Join(m.dir, "current")); err != nil {
-				t.Fatal(err)
+			expand := strings.NewReplacer("$APP", m.dir).Replace
+			link := func(links map[string]string) {
+				for name, target := range links {
+					check(os.RemoveAll(filepath.Join(m.dir, name)))
+					check(os.Symlink(expand(target), filepath.Join(m.dir, name)))
+				}
 			}
-			t.Chdir(filepath.Join(m.dir, test.workDir))
-			prefix := os.Expand(test.prefix, func(string) string { return m.dir })
-			files := Files{Cert: prefix + "first.pem", Key: prefix + "first-key.pem", CA: prefix + "ca.pem"}
+			for _, dir := range layouts.Directories {
+				check(os.MkdirAll(filepath.Join(m.dir, dir), 0o700))
+			}
+			link(layouts.Links)
+			t.Chdir(filepath.Join(m.dir, test.Start))
+			if test.NoPWD {
+				t.Setenv("PWD", "")
+			}
+			files := Files{Cert: expand(test.Path) + "/app.pem", Key: expand(test.Path) + "/app-key.pem", CA: m.client.CA}
+			check(os.Rename(m.client.Cert, files.Cert))
+			check(os.Rename(m.client.Key, files.Key))
 			client := must[*tls.Config](t)(Client(files))
+
 			t.Chdir(t.TempDir())
-			m.write("first", m.issue("renewed"))
+			link(test.Relink)
+			for _, dir := range test.Prune {
+				check(os.RemoveAll(filepath.Join(m.dir, dir)))
+			}
+			m.write(test.Renewed+"/app", m.issue("renewed"))
 			if got := m.presented(client); got != "renewed" {
 				t.Errorf(`the client presented %q, want "renewed"`, got)
 			}
