@@ -54,6 +54,41 @@ func TestFileIsReplacedOnlyAfterACompleteWrite(t *testing.T) {
 	}
 }
 
+func TestDanglingLinkIsNotReplaced(t *testing.T) {
+	for _, test := range []struct {
+		name, target string
+		wantErr      error
+	}{
+		{"missing file", "../../volume/backup", nil},
+		{"link to a missing file", "../../volume/latest", nil},
+		{"missing directory", "../../unmounted/backup", os.ErrNotExist},
+		{"cycle", "link", syscall.ELOOP},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			err := errors.Join(
+				os.MkdirAll("releases/41", 0o700), os.Symlink("releases/41", "current"), os.Symlink(test.target, "current/link"),
+				os.Mkdir("volume", 0o700), os.Symlink("backup", "volume/latest"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = replaceFile("current/link", func(w io.Writer) error {
+				_, err := io.WriteString(w, "new")
+				return err
+			})
+			if !errors.Is(err, test.wantErr) {
+				t.Errorf("got %v, want %v", err, test.wantErr)
+			}
+			if got, err := os.Readlink("current/link"); got != test.target {
+				t.Errorf("the link leads to %q, %v, want %q", got, err, test.target)
+			}
+			if got, err := os.ReadFile("volume/backup"); test.wantErr == nil && string(got) != "new" {
+				t.Errorf(`the target contains %q, %v, want "new"`, got, err)
+			}
+		})
+	}
+}
+
 func TestSpecialFileIsNotReplaced(t *testing.T) {
 	pipe := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
