@@ -41,6 +41,22 @@ func TestBackupFromAReadOnlyDisk(t *testing.T) {
 	}
 }
 
+func TestBackupFromADiskWithoutFreeInodes(t *testing.T) {
+	needs.Integration(t)
+	t.Parallel()
+	said := runWithMount(t, t.TempDir(), `
+		mount -t tmpfs -o size=200m,nr_inodes=64 tmpfs "$1" || exit 1
+		holdfast serve -p 0 --data-dir "$1/data" 2>"$1/log" & server=$!
+		until url=$(grep -so 'http://[^" ]*' "$1/log"); do sleep 0.05; done
+		holdfast lock --server "$url" --uid u --exp 1h kept
+		kill $server; wait $server
+		LC_ALL=C touch $(seq -f "$1/%g" 64) 2>&1 | tail -n 1
+		holdfast backup --data-dir "$1/data" | grep -c kept`)
+	if !strings.HasSuffix(said, "No space left on device\n1\n") {
+		t.Errorf("got %s, want a full disk, and a backup with the key", said)
+	}
+}
+
 func TestStartOnADiskThatIsTooSmall(t *testing.T) {
 	needs.Integration(t)
 	t.Parallel()

@@ -1,6 +1,7 @@
 package raftfix
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,13 +24,24 @@ type snapshotStore struct {
 func OpenSnapshots(dir string, logger *slog.Logger) (raft.SnapshotStore, error) {
 	store, err := raft.NewFileSnapshotStoreWithLogger(dir, 2, Logger(logger))
 	if err != nil {
-		return nil, err
+		// Raft fails if it cannot create a test file, but keeps only the text of that error.
+		// Callers need the cause, such as a full disk.
+		return nil, cmp.Or(tryCreate(filepath.Join(dir, "snapshots")), err)
 	}
 	s := snapshotStore{store, dir}
 	if err := s.removeUnfinished("*"); err != nil {
 		return nil, fmt.Errorf("an unfinished snapshot cannot be removed: %w", err)
 	}
 	return s, nil
+}
+
+// tryCreate creates and removes a file in dir.
+func tryCreate(dir string) error {
+	file, err := os.CreateTemp(dir, "test-*.tmp")
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Close(), os.Remove(file.Name()))
 }
 
 func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, transport raft.Transport) (raft.SnapshotSink, error) {
