@@ -162,6 +162,9 @@ func restoredVersion(lastVersion uint64, now time.Time) uint64 {
 // IsEmpty reports whether dir is missing or contains nothing but lost+found.
 func IsEmpty(dir string) (bool, error) { return disk.IsEmpty(dir) }
 
+// EntriesWithoutState returns the names in dir if [Open] would start a new state beside them.
+func EntriesWithoutState(dir string) []string { return disk.EntriesWithoutState(dir) }
+
 // IsNode reports whether dir belongs to a cluster node. Such a node can restart without
 // [Node.Join].
 func IsNode(dir string) bool {

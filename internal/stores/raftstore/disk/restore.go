@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"holdfast/internal/platform/durable"
@@ -58,14 +59,30 @@ func checkRestored(dir string) error {
 
 // IsEmpty reports whether dir is missing or contains nothing but lost+found.
 func IsEmpty(dir string) (bool, error) {
+	names, err := entryNames(dir)
+	return err == nil && len(names) == 0, err
+}
+
+// EntriesWithoutState returns the names in dir if it has no log, so that Open would start a new state
+// beside them. It returns nil if dir cannot be read.
+func EntriesWithoutState(dir string) []string {
+	names, err := entryNames(dir)
+	if err != nil || slices.Contains(names, "log") {
+		return nil
+	}
+	return names
+}
+
+// entryNames returns the names in dir, except for a lost+found directory. A missing dir has none.
+func entryNames(dir string) (names []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return true, nil
+		return nil, nil
 	}
 	for _, entry := range entries {
 		if entry.Name() != "lost+found" || !entry.IsDir() {
-			return false, err
+			names = append(names, entry.Name())
 		}
 	}
-	return err == nil, err
+	return names, err
 }
