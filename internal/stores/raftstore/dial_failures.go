@@ -20,24 +20,39 @@ const (
 	// follower reports itself as not ready. One or two failures may only mean that the leader has
 	// just exited.
 	dialFailuresUntilNotReady = 3
+
+	// dialFailureLogDelay is how long the failures must last before they are logged. Connections
+	// also fail for a moment while a node restarts.
+	dialFailureLogDelay = 2 * time.Second
 )
 
 // dialFailure records why new connections to other nodes fail while Raft's existing connections
-// still work. Its reason field is nil while new connections succeed.
-type dialFailure struct{ reason atomic.Pointer[string] }
+// still work.
+type dialFailure struct {
+	reason   atomic.Pointer[string] // nil while new connections succeed
+	isLogged atomic.Bool            // whether the start of the failures has been logged
+}
 
 // setDialFailure records the reason why new connections fail. An empty reason means that they
-// succeed. It logs when the failures start and when they stop. The effect argument is text for the
-// log message, and describes the consequences of the failures.
+// succeed. If the failures last, it logs their start and their end. The effect argument is text for
+// the log message, and describes the consequences of the failures.
 func (s *Store) setDialFailure(reason, effect string) {
 	before := s.dialFailure.reason.Load()
 	switch {
 	case reason == "" && before != nil:
 		s.dialFailure.reason.Store(nil)
-		s.options.Logger.Info("new connections to other nodes succeed again")
+		wasLogged := s.dialFailure.isLogged.Swap(false)
+		if wasLogged {
+			s.options.Logger.Info("new connections to other nodes succeed again")
+		}
 	case reason != "" && before == nil:
 		s.dialFailure.reason.Store(&reason)
-		s.options.Logger.Error("new connections to other nodes fail, and only existing connections still work: "+effect, "reason", reason)
+		time.AfterFunc(dialFailureLogDelay, func() {
+			if s.dialFailure.reason.Load() == &reason && s.ctx.Err() == nil {
+				s.dialFailure.isLogged.Store(true)
+				s.options.Logger.Error("new connections to other nodes fail, and only existing connections still work: "+effect, "reason", reason)
+			}
+		})
 	}
 }
 

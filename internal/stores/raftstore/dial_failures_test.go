@@ -2,12 +2,15 @@ package raftstore
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/test/bubble"
+	"holdfast/internal/test/logtest"
 )
 
 // For example, the certificates of all nodes have expired. The connections of raft stay open, so the leader still leads.
@@ -62,6 +65,35 @@ func TestLeaderServesWhileNodesRefuseNewConnections(t *testing.T) {
 		eventually(t, func() bool {
 			_, err := n.Check(t.Context(), []string{"x"})
 			return err == nil && n.Ready(t.Context()) == nil && !n.RaftStats().Refused
+		})
+	}
+}
+
+func TestDialFailureIsLoggedOnlyIfItLasts(t *testing.T) {
+	for _, test := range []struct {
+		name      string
+		lasts     time.Duration
+		wantLines int
+	}{
+		{"during a restart", 400 * time.Millisecond, 0},
+		{"with an expired certificate", time.Minute, 2},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				var log logtest.Log
+				s := &Store{ctx: t.Context(), options: Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+				for range 2 {
+					s.setDialFailure("b refuses connections", "reads are slower")
+					time.Sleep(test.lasts)
+					s.setDialFailure("", "")
+				}
+				time.Sleep(time.Minute)
+				for _, line := range []string{"to other nodes fail", "succeed again"} {
+					if got := strings.Count(log.String(), line); got != test.wantLines {
+						t.Errorf("got %d lines with %q, want %d:\n%s", got, line, test.wantLines, log.String())
+					}
+				}
+			})
 		})
 	}
 }
