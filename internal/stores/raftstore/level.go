@@ -79,7 +79,7 @@ func (s *Store) raiseLevel(ctx context.Context, cmd table.Command) (engine.Resul
 	}
 	r, err := s.propose(ctx, cmd)
 	if err == nil {
-		s.options.Logger.Info("earlier versions of holdfast cannot read the state from now on", "table_level", cmd.Level)
+		s.options.Logger.Info("earlier versions of holdfast cannot read the state from now on", "table_level", cmd.Level, "oldest_release", cmd.Level.OldestRelease())
 	}
 	return r, err
 }

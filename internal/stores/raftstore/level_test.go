@@ -140,7 +140,7 @@ func TestLevelIsRaisedOnce(t *testing.T) {
 	if strings.Contains(log.String(), `from now on" level=`) {
 		t.Errorf("logged %s, want the table's level under another name than the log level", log.String())
 	}
-	if n := strings.Count(log.String(), "cannot read the state from now on"); n != 1 {
-		t.Errorf("logged %d times", n)
+	if n := strings.Count(log.String(), `cannot read the state from now on" table_level=2 oldest_release=1.0`); n != 1 {
+		t.Errorf("logged the level and its oldest release %d times, want once:\n%s", n, log.String())
 	}
 }

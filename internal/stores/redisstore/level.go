@@ -8,6 +8,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"holdfast"
+	"holdfast/internal/locks/table"
 	"holdfast/internal/wire/messages"
 )
 
@@ -41,7 +42,7 @@ func newServerID() string { return rand.Text()[:13] + "v" + strconv.Itoa(knownLe
 // tick. Every server thus logs the change, including one that starts later.
 func (s *Store) observeLevel(level int64) {
 	if level > s.level {
-		s.options.Log.Info("earlier versions of holdfast cannot read the state from now on", "table_level", level)
+		s.options.Log.Info("earlier versions of holdfast cannot read the state from now on", "table_level", level, "oldest_release", table.Level(level).OldestRelease())
 	}
 	s.level = level
 }

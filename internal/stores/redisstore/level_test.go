@@ -63,7 +63,7 @@ func TestLevelStaysWithoutWeights(t *testing.T) {
 
 func TestEveryServerLogsTheFirstWeightOnce(t *testing.T) {
 	t.Parallel()
-	const line = `msg="earlier versions of holdfast cannot read the state from now on" table_level=5`
+	const line = `msg="earlier versions of holdfast cannot read the state from now on" table_level=5 oldest_release=1.4`
 	server := redistest.Start(t)
 	var logs [3]logtest.Log
 	open := func(log *logtest.Log) *Store {
