@@ -26,8 +26,8 @@ func TestScheduledJobsShowWhenTheyAreDueAndFailuresShowTheirKey(t *testing.T) {
 	for _, size := range []screen{{width: 1280, height: 800}, {width: 390, height: 844, dark: true}} {
 		size.hash = "#view=jobs"
 		p := s.browse(size).waitLive()
-		p.wantShown("jobs", "3 jobs, 1 failed or lost, 1 late", "next was due", "--retire JOB")
-		p.wantText(jobRow("report")+`.querySelector(".due").textContent`, "next due in 3 d")
+		p.wantShown("jobs", "3 jobs, 1 failed or lost, 1 late", "became late", "--retire JOB")
+		p.wantText(jobRow("report")+`.querySelector(".due").textContent`, "late in 3 d")
 		p.wantText(jobRow("report")+`.querySelector(".max-age").textContent`, "scheduled")
 		p.wantText(jobRow("report")+`.querySelector(".failed-key").textContent`, "")
 		p.wantText(jobRow("import")+`.querySelector(".outcome").textContent`, "late")
