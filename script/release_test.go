@@ -43,12 +43,32 @@ func TestOldGoVersionCausesAWarning(t *testing.T) {
 	}
 }
 
-func TestReleaseTargetsCheckTheGoVersion(t *testing.T) {
-	for _, target := range []string{"release", "packages"} {
+func TestBuildTargetsCheckTheGoVersion(t *testing.T) {
+	for _, target := range []string{"build", "install", "release", "packages"} {
 		out, err := runMake(t, "--dry-run", target, "GO=go1.26.3")
 		if want := "sh script/warn-old-go.sh 'go1.26.3'"; err != nil || !strings.Contains(out, want) {
 			t.Errorf("make %s: got %v\n%s\nwant the command %s", target, err, out, want)
 		}
+	}
+}
+
+// Under sudo, Go is usually not in PATH, and make install uses the binary of an earlier build.
+func TestInstallWithoutGoChecksTheGoVersionOfTheBinary(t *testing.T) {
+	makeProgram := needs.Program(t, "make", "make")
+	clone := t.TempDir()
+	const setup = `mkdir bin script path && cp "$0/Makefile" . && cp "$0/script/warn-old-go.sh" script && : >script/install.sh &&
+		printf '#!/bin/sh\necho holdfast v1.6.0 go1.26.3 linux/amd64\n' >bin/holdfast && chmod +x bin/holdfast &&
+		ln -s $(for name in sh awk cut; do command -v $name; done) path &&
+		PATH=$PWD/path "$1" install VERSION=v1.6.0`
+	source, err := filepath.Abs("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	install := exec.Command("sh", "-c", setup, source, makeProgram)
+	install.Dir = clone
+	out, err := install.CombinedOutput()
+	if want := "this build used go1.26.3"; err != nil || !strings.Contains(string(out), want) {
+		t.Errorf("got %v\n%s\nwant a warning with %q", err, out, want)
 	}
 }
 

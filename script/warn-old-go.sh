@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints a warning if a Go version, such as go1.26.8, is older than those that releases should be
+# Prints a warning if a Go version, such as go1.26.8, is older than those that Holdfast should be
 # built with. It is only a warning: a requirement in go.mod would make every build download Go.
 #
 #	script/warn-old-go.sh GO-VERSION
@@ -15,7 +15,7 @@ for wanted in 1.26.10 1.27.3; do
 		$2 + 0 < minor || $3 + 0 < patch { print "vulnerable" }')
 	if [ "$order" = vulnerable ]; then
 		echo "warning: this build used $1, whose standard library has known vulnerabilities." >&2
-		echo "Build releases with Go $wanted or later, for example by setting GOTOOLCHAIN=go$wanted." >&2
+		echo "Build with Go $wanted or later, for example by setting GOTOOLCHAIN=go$wanted." >&2
 	fi
 	[ "$order" = newer ] || break
 done
