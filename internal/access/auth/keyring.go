@@ -168,6 +168,14 @@ func callerOf(ctx context.Context) *Caller {
 	return c
 }
 
+// CallerName returns the name of the caller in ctx, or "" if there is none.
+func CallerName(ctx context.Context) string {
+	if c := callerOf(ctx); c != nil {
+		return c.name
+	}
+	return ""
+}
+
 func currentEntry(ctx context.Context) (*entry, error) { return callerOf(ctx).entry() }
 
 // UnknownCertificate returns the error for a verified client certificate whose name has no entry.

@@ -61,6 +61,7 @@ var rights = []struct {
 	{route: "DELETE /cluster/nodes/{id}", verb: "admin", path: "/cluster/nodes/n2"},
 	{route: "POST /cluster/step-down", verb: "admin"},
 	{route: "GET /version", verb: "any"},
+	{route: "GET /problems", verb: "any"},
 	{route: "GET /ping"},
 	{route: "GET /healthz"},
 	{route: "GET /readyz"},

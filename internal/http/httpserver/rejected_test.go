@@ -72,7 +72,7 @@ func TestFullServerServesOneScrapePerConnection(t *testing.T) {
 func TestOnlyRejectedConnectionsAreCounted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s, dial := fullServer(t)
-		for _, request := range []string{"GET /metrics", "GET /readyz", "POST /extend", "POST /unlock"} {
+		for _, request := range []string{"GET /metrics", "GET /problems", "GET /readyz", "POST /extend", "POST /unlock"} {
 			sendAll(dial(), request)
 		}
 		wantRejected(t, s, 0, 0)

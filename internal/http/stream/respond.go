@@ -92,6 +92,7 @@ func (s *Stream) errorResponse(ctx context.Context, call *callInfo, err error) (
 		e = calls.LogFailure(s.server.options.Calls.Logger, s.logID(call), "stream", call.op.String(), err)
 	}
 	s.server.options.Calls.RecordError(e, s.address)
+	s.server.options.Calls.RecordDenial(s.detachedCtx, e, call.op.String(), s.address)
 	return e, string(e.Code)
 }
 

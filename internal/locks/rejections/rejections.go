@@ -1,5 +1,6 @@
 // Package rejections counts and logs the valid requests that a server does not serve, so that an
-// operator can see why. The server that the client contacted records each rejection, on either port.
+// operator can see why. It also notices clients that are locked out by their credentials. The server
+// that the client contacted records each rejection, on either port.
 package rejections
 
 import (
@@ -66,22 +67,28 @@ func OfTableLimit(message string) Reason {
 // logInterval is the shortest time between two log lines about the same reason.
 const logInterval = time.Minute
 
+// maxBurstPause is the longest time between two rejections of one burst.
+const maxBurstPause = 5 * time.Second
+
 // Recorder records rejections. It is safe for concurrent use. A nil Recorder records nothing.
 type Recorder struct {
 	log     *slog.Logger
 	began   time.Time
 	tallies map[Reason]*tally // the map itself never changes
+
+	unauthenticated, forbidden *denials
 }
 
 type tally struct {
 	count  atomic.Uint64
 	last   atomic.Int64 // time from Recorder.began to the last rejection
+	burst  atomic.Int64 // time from Recorder.began to the first rejection of the latest burst
 	logged logs.Throttle
 }
 
 // NewRecorder returns a Recorder that writes to log.
 func NewRecorder(log *slog.Logger) *Recorder {
-	r := &Recorder{log: log, began: time.Now(), tallies: map[Reason]*tally{}}
+	r := &Recorder{log: log, began: time.Now(), tallies: map[Reason]*tally{}, unauthenticated: newDenials(), forbidden: newDenials()}
 	for _, reason := range Reasons {
 		r.tallies[reason] = &tally{logged: logs.Throttle{Interval: logInterval}}
 	}
@@ -94,7 +101,11 @@ func (r *Recorder) Count(reason Reason) {
 		return
 	}
 	t := r.tallies[reason]
-	t.last.Store(int64(time.Since(r.began)))
+	now := int64(time.Since(r.began))
+	previous := t.last.Swap(now)
+	if t.count.Load() == 0 || time.Duration(now-previous) > maxBurstPause {
+		t.burst.Store(now)
+	}
 	t.count.Add(1)
 }
 
@@ -132,6 +143,7 @@ type Stats struct {
 	Reason Reason
 	Count  uint64
 	Age    time.Duration // time since the last rejection; meaningless if Count is 0
+	Lasted time.Duration // time from the first to the last rejection of the latest burst
 }
 
 // Stats returns an entry for each of [Reasons].
@@ -140,7 +152,7 @@ func (r *Recorder) Stats() []Stats {
 	for i, reason := range Reasons {
 		t := r.tallies[reason]
 		count, last := t.count.Load(), time.Duration(t.last.Load())
-		all[i] = Stats{reason, count, time.Since(r.began) - last}
+		all[i] = Stats{reason, count, time.Since(r.began) - last, last - time.Duration(t.burst.Load())}
 	}
 	return all
 }

@@ -51,6 +51,22 @@ func (f *Files) reportReplaced(previous []os.FileInfo) {
 		if replaced && !f.reported[i] && f.Replaced != nil {
 			f.Replaced(f.names[i])
 		}
+		f.mu.Lock()
 		f.reported[i] = replaced
+		f.mu.Unlock()
 	}
+}
+
+// Stale returns the mounted files that have been replaced on the host. It may be called while
+// [Files.Watch] runs.
+func (f *Files) Stale() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var stale []string
+	for i, replaced := range f.reported {
+		if replaced {
+			stale = append(stale, f.names[i])
+		}
+	}
+	return stale
 }

@@ -51,6 +51,9 @@ func TestReplacedFileThatIsStillSeenIsReported(t *testing.T) {
 		if !slices.Equal(replaced, []string{mounted}) {
 			t.Errorf("reported %q, want %q", replaced, mounted)
 		}
+		if stale := files.Stale(); !slices.Equal(stale, []string{mounted}) {
+			t.Errorf("got the stale files %q, want %q", stale, mounted)
+		}
 	})
 }
 

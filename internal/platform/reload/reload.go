@@ -6,6 +6,7 @@ import (
 	"context"
 	"os"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -24,7 +25,9 @@ type Files struct {
 	names []string
 	infos []os.FileInfo // parallel to names; nil for a missing file
 
-	reported []bool // parallel to names; true once Replaced has been called for the file
+	mu           sync.Mutex // guards changes to the following fields, and reads from outside Watch
+	failingSince time.Time  // zero unless the last reload has failed
+	reported     []bool     // parallel to names; true once Replaced has been called for the file
 }
 
 // Stat records the current state of the named files. [Files.Watch] later compares the files with
@@ -66,6 +69,7 @@ func (f *Files) Watch(ctx context.Context, changed func() error, failed func(err
 			continue
 		}
 		err := changed()
+		f.setFailing(err != nil)
 		switch {
 		case err == nil:
 			lastError = ""
@@ -73,6 +77,31 @@ func (f *Files) Watch(ctx context.Context, changed func() error, failed func(err
 			lastError = err.Error()
 			failed(err)
 		}
+	}
+}
+
+// Names returns the names of the watched files. The caller must not modify the result.
+func (f *Files) Names() []string { return f.names }
+
+// FailingFor returns how long every reload has been failing, or 0 if the last one succeeded. It may
+// be called while [Files.Watch] runs.
+func (f *Files) FailingFor() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.failingSince.IsZero() {
+		return 0
+	}
+	return time.Since(f.failingSince)
+}
+
+func (f *Files) setFailing(failing bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case !failing:
+		f.failingSince = time.Time{}
+	case f.failingSince.IsZero():
+		f.failingSince = time.Now()
 	}
 }
 

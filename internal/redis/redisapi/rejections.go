@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 
+	"holdfast"
 	"holdfast/internal/locks/rejections"
 )
 
@@ -24,6 +25,12 @@ func (s *Server) recordRejection(from *session, command string, failure errorRep
 			return // the command failed because its client has left
 		}
 		reason = rejections.Unavailable
+	case code == "WRONGPASS", code == "NOAUTH" && isLockOperation(command):
+		s.recordDenial(from, command, holdfast.CodeUnauthenticated)
+		return
+	case code == "NOPERM" && isLockOperation(command):
+		s.recordDenial(from, command, holdfast.CodeForbidden)
+		return
 	case code != "UNSUPPORTED":
 		return
 	default:
@@ -36,6 +43,29 @@ func (s *Server) recordRejection(from *session, command string, failure errorRep
 	// A script can return any text as an error, so limit the length.
 	const maxDetail = 1024
 	s.options.Rejections.Record(reason, from.remote.String(), detail[:min(len(detail), maxDetail)])
+}
+
+// isLockOperation reports whether a client that is denied the command is locked out. Health checks,
+// consoles and the handshakes of libraries send other commands without credentials in normal use.
+func isLockOperation(name string) bool {
+	switch name {
+	case "LOCK", "EXEC", "WATCH", "SUBSCRIBE", "PSUBSCRIBE", "PUBLISH", "BLPOP", "BRPOP", "BRPOPLPUSH", "SCRIPT":
+		return true
+	}
+	c, inTxn := commands[name]
+	return isScript(name) || inTxn && c.keys != noKey
+}
+
+// recordDenial records that a command has failed because of the client's credentials.
+func (s *Server) recordDenial(from *session, command string, code holdfast.Code) {
+	if s.options.Keyring == nil {
+		return // a script has made up the error
+	}
+	denial := rejections.Denial{Code: code, Operation: command, Address: from.remote.String()}
+	if from.caller != nil {
+		denial.Caller = from.caller.Name()
+	}
+	s.options.Rejections.RecordDenial(denial)
 }
 
 // recordReadError records that the connection ends with err because a command is too long or has

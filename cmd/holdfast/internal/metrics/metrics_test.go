@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/access/certs"
 	"holdfast/internal/http/api"
 	"holdfast/internal/locks/jobs"
+	"holdfast/internal/locks/problems"
 	"holdfast/internal/locks/rejections"
 	"holdfast/internal/platform/stats"
 	"holdfast/internal/redis/redisapi"
@@ -40,6 +41,7 @@ func everything(raft raftstore.Stats, locks stats.Locks, err error) *Set {
 	set.Rejections(func() []rejections.Stats {
 		return []rejections.Stats{{Reason: rejections.MaxHolds, Count: 4, Age: 3 * time.Second}, {Reason: rejections.MaxUnderWay}}
 	})
+	set.Problems(func(context.Context) problems.State { return problems.State{Unreachable: []string{"n2", "n3"}} })
 	set.MaxHolds(1000)
 	set.SlowStore(func() bool { return true })
 	set.Log(func() uint64 { return 6 })
@@ -91,6 +93,12 @@ func wantLines(t *testing.T, text string, lines ...string) {
 			t.Errorf("%s is missing", line)
 		}
 	}
+}
+
+func TestProblemsAreCountedByCode(t *testing.T) {
+	wantLines(t, scrape(t, everything(raftstore.Stats{}, locks(), nil)),
+		`holdfast_problems{code="node_unreachable"} 2`,
+		`holdfast_problems{code="reload_failed"} 0`)
 }
 
 func TestJobMetrics(t *testing.T) {

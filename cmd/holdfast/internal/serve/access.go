@@ -33,7 +33,7 @@ func (c *Command) keyring(ctx context.Context, log *slog.Logger) (*auth.Keyring,
 		return nil, nil
 	}
 	path := string(c.AuthFile)
-	files := watchFiles(log, path)
+	files := c.watchFiles(log, authFileGrace, path)
 	file, err := settings.ReadAuthFile(path)
 	if err != nil {
 		return nil, exit.UsageError(err.Error())
@@ -97,7 +97,7 @@ func (c *Command) tls(ctx context.Context, log *slog.Logger) (*tls.Config, error
 	case c.TLSClientAuth == certOptional:
 		auth = tls.VerifyClientCertIfGiven
 	}
-	seen := watchFiles(log, files.Names()...)
+	seen := c.watchFiles(log, certificateGrace, files.Names()...)
 	source, err := certs.OpenServer(files, auth, httpserver.Protocols...)
 	if err != nil {
 		return nil, exit.UsageError("--tls-cert, --tls-key, --tls-client-ca: " + settings.AddPermissionHint(err).Error())

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"holdfast/internal/platform/reload"
 )
@@ -49,10 +50,24 @@ func hasTerminal() bool {
 	return true
 }
 
-// watchFiles records the current state of the named files and arranges for SIGHUP to trigger their
-// reload. It must be called before the files are first read.
-func watchFiles(log *slog.Logger, names ...string) *reload.Files {
+// How long reloads may fail before that is a problem. An editor can leave the auth file incomplete
+// for a moment, and a certificate does not match its key until both have been copied.
+const (
+	authFileGrace    = 5 * time.Second
+	certificateGrace = 30 * time.Second
+)
+
+// watchedFiles is a group of files that the server reloads together.
+type watchedFiles struct {
+	*reload.Files
+	grace time.Duration // how long reloads may fail before that is a problem
+}
+
+// watchFiles records the current state of the named files, adds them to c.watched, and arranges for
+// SIGHUP to trigger their reload. It must be called before the files are first read.
+func (c *Command) watchFiles(log *slog.Logger, grace time.Duration, names ...string) *reload.Files {
 	files := reload.Stat(names...)
+	c.watched = append(c.watched, watchedFiles{files, grace})
 	for _, name := range files.MountedAlone() {
 		log.Info("this file is a single-file mount, so the server will not notice if it is replaced on the host; mount its directory instead", "file", name)
 	}

@@ -71,7 +71,7 @@ func (c *Command) peerTLS(ctx context.Context, log *slog.Logger) (func() *tls.Co
 		}
 		return nil, nil
 	}
-	seen := watchFiles(log, files.Names()...)
+	seen := c.watchFiles(log, certificateGrace, files.Names()...)
 	source, err := certs.OpenPeer(files)
 	if err != nil {
 		return nil, exit.UsageError("--peer-cert, --peer-key, --peer-ca: " + settings.AddPermissionHint(err).Error())
