@@ -9,7 +9,9 @@ import (
 
 	"holdfast/internal/http/api"
 	"holdfast/internal/http/stream"
+	"holdfast/internal/locks/rejections"
 	"holdfast/internal/test/apitest"
+	"holdfast/internal/test/rejectiontest"
 	"holdfast/internal/wire"
 )
 
@@ -27,10 +29,12 @@ func TestMessageMayHave4096Requests(t *testing.T) {
 }
 
 func TestLimitOnCallsOfAStream(t *testing.T) {
-	s := open(t)
+	recorder := rejectiontest.New()
+	s := openOver(t, openStore(t), api.Options{Rejections: recorder.Recorder})
 	c := s.fillStream()
 	c.Send(`{"id":5000,"op":"check","keys":"a"}`)
 	c.Next().WantBody(`{"id":5000,"status":429,"retry_after":1,"error":"limit","message":"too many requests are in flight on this connection","busy":true}`)
+	recorder.Want(t, rejections.StreamBacklog)
 	c.Send(`{"id":7,"op":"cancel"}`)
 	c.Next().WantStatus(499)
 	c.Send(`{"id":5000,"op":"check","keys":"a"}`)
