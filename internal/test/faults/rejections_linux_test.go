@@ -132,7 +132,7 @@ func (r *rejecting) exceedOwnLimits() {
 		r.send(r.Redis[r.server], "127.0.0.4", "PING\r\n")
 	}
 	r.wantLogged(`"msg":"rejecting connections","address":"127.0.0.4:`)
-	r.wantStatus("(reason max_connections_per_address)")
+	r.wantStatus("see max_connections_per_address in")
 	r.alerts[alert+" max_connections_per_address"] = true
 	r.closeAll()
 }
@@ -162,7 +162,7 @@ func (r *rejecting) exceedSharedLimits() {
 		conn.Read(make([]byte, 1)) // returns once the server has served or rejected it
 	}
 	r.closeAll()
-	r.wantStatus("(reason max_connections)")
+	r.wantStatus("see max_connections in")
 	r.alerts["HoldfastConnectionsRejected"] = true
 
 	r.wantStatus("and 0 waiting requests")
@@ -295,7 +295,7 @@ func (r *rejecting) status() string {
 func (r *rejecting) wantReported(alert, reason string) {
 	r.t.Helper()
 	r.wantLogged(fmt.Sprintf(`"msg":"rejecting requests","reason":%q`, reason))
-	r.wantStatus("(reason " + reason + ")")
+	r.wantStatus("see " + reason + " in")
 	r.alerts[alert+" "+reason] = true
 }
 

@@ -23,14 +23,15 @@ type Status struct {
 func (Status) Help() string {
 	return `Prints the server's version, store and readiness, the numbers of locks and waiting
 requests, the request that has waited longest, and the cluster's nodes. A "problem" line
-reports a node that is down, a store that is full, slow or has failed, and each reason for
-which requests were rejected in the last minute. The output omits details that your access
-token has no permission to read, and says so if the token is not valid.
+reports each problem that a server lists, such as a node that is down, rejected requests
+or a certificate that expires soon. The output omits details that your access token has
+no permission to read, and says so if the token is not valid.
 
 Each server is tried once, and the exit status is 69 if none is ready. If several servers
 are given, the output also shows which of them are ready, and warns if they do not share
-their locks or have loaded different auth files. To see the store, limits, rejections
-and auth files, your access token needs the "metrics" permission.
+their locks, or differ in their auth files, their --max-holds or their clocks. To see the
+store, the limits, the auth files and the details of problems, your access token needs
+the "metrics" permission.
 
 Examples:
 
@@ -57,8 +58,10 @@ type status struct {
 	Warnings []string `json:"warnings,omitempty"` // see status.warnings
 
 	conditions conditions
+	report     *connect.Report // set only if one server is configured, and has listed its problems
 
-	single bool // the server is not a cluster node
+	single        bool // the server is not a cluster node
+	authenticated bool // the server has accepted the caller's credentials
 
 	// These fields hold the text to print when a value is missing. For example, noCluster is
 	// printed if Cluster is nil.
@@ -97,6 +100,9 @@ func (c *Status) Run() error {
 		go func() { probed <- probeServers(ctx, c.Flags) }()
 		s, notReady := readStatus(ctx, locks)
 		s.Servers = <-probed
+		if s.Servers == nil && s.authenticated {
+			s.report = readReport(ctx, c.Flags, c.Flags.Servers()[0])
+		}
 		s.AuthFilesDiffer = authFilesDiffer(s.Servers)
 		s.Warnings = s.warnings()
 		warnIfSeparate(s.Servers)
@@ -133,6 +139,7 @@ func readStatus(ctx context.Context, locks *client.Client) (s status, notReady e
 	s.Version, s.noVersion = versionIn(metrics.Bytes()), missingReason(err)
 	s.conditions = conditionsIn(metrics.Bytes())
 	s.Store = s.conditions.store
+	s.authenticated = err == nil || holdfast.ErrorCode(err) == holdfast.CodeForbidden
 	if holdfast.ErrorCode(err) == holdfast.CodeUnauthenticated {
 		s.Unauthenticated = connect.Message(err)
 	}

@@ -21,6 +21,7 @@ type serverStatus struct {
 	authState
 
 	conditions conditions
+	report     *connect.Report // nil if the server has not listed its problems
 }
 
 // connectTimeout is how long a server may take to accept a connection, which allows for one lost
@@ -40,7 +41,12 @@ func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 		one := onlyServer(flags, server)
 		states[i].Server = server
 		probes.Go(func() { states[i].Service = one.ServiceName(ctx, server) })
-		probes.Go(func() { states[i].authState, states[i].conditions = readMetrics(ctx, one) })
+		probes.Go(func() {
+			states[i].authState, states[i].conditions = readMetrics(ctx, one)
+			if states[i].authenticated {
+				states[i].report = readReport(ctx, one, server)
+			}
+		})
 		probes.Go(func() {
 			locks, err := one.Client()
 			if err == nil {

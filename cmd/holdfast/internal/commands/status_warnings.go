@@ -2,17 +2,19 @@ package commands
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/problems"
 	"holdfast/internal/locks/rejections"
 )
 
-// recentRejection is how long a rejection is reported.
-const recentRejection = time.Minute
+// Servers up to 1.5 do not list their problems, so this file derives them from the metrics.
 
 const seeRejections = "see docs/troubleshooting.md#requests-are-rejected"
 
@@ -60,7 +62,7 @@ func conditionsIn(metrics []byte) conditions {
 		case "holdfast_raft_connections_refused":
 			c.peersRefused = value == 1
 		case "holdfast_last_rejection_age_seconds":
-			if value < recentRejection.Seconds() {
+			if value < problems.RecentRejection.Seconds() {
 				c.rejections = append(c.rejections, rejection{rejections.Reason(label), time.Duration(value) * time.Second})
 			}
 		}
@@ -68,29 +70,33 @@ func conditionsIn(metrics []byte) conditions {
 	return c
 }
 
-// warnings returns the problems that a service can have even while it is ready.
-func (s *status) warnings() []string {
+// derivedWarnings returns the problems that no server has listed itself.
+func (s *status) derivedWarnings() []string {
 	var warnings []string
-	// Without a leader, the reason for not being ready already names the unreachable nodes.
-	if s.Cluster != nil && s.Cluster.Leader != "" {
+	// Without a leader, the reason for not being ready already names the unreachable nodes. A
+	// server lists such a node only after a few seconds, and only if the node is a voter.
+	if s.Cluster != nil && s.Cluster.Leader != "" && !s.isListed(problems.NodeUnreachable) {
 		for _, node := range s.Cluster.Nodes {
 			if node.Role == holdfast.RoleAway {
 				warnings = append(warnings, fmt.Sprintf("node %s is unreachable; start or replace it before you restart another node", node.ID))
 			}
 		}
 	}
+	servers := slices.DeleteFunc(slices.Clone(s.eachServer()), func(server serverStatus) bool {
+		return server.report != nil || server.conditions.store == ""
+	})
+	if len(servers) == 0 {
+		return warnings
+	}
 	// Each waiter counts toward the limit with at least one key.
 	if limit := s.conditions.maxHolds; limit > 0 && s.Holds != nil && *s.Holds+*s.Waiters >= limit {
 		warnings = append(warnings, fmt.Sprintf("the limit of %d locks (MAX_HOLDS) is reached, so new locks are rejected; %s", limit, seeRejections))
 	}
-	if s.conditions.redisFull {
+	if s.conditions.redisFull && !s.isListed(problems.RedisFull) {
 		warnings = append(warnings, "the Redis backend is full, so new locks are rejected; raise its maxmemory, or remove other data")
 	}
-	if len(s.Servers) == 0 {
-		return append(warnings, s.conditions.serverWarnings("the server")...)
-	}
-	for _, server := range s.Servers {
-		warnings = append(warnings, server.conditions.serverWarnings(server.Server)...)
+	for _, server := range servers {
+		warnings = append(warnings, server.conditions.serverWarnings(cmp.Or(server.Server, "the server"))...)
 	}
 	return warnings
 }

@@ -11,17 +11,31 @@ import (
 // ServiceName asks the given server for its service name. It returns "" if the server does not
 // respond. It also returns "" for release 6b439c89, which reports no service name.
 func (a *Flags) ServiceName(ctx context.Context, server string) string {
-	if !strings.Contains(server, "://") {
-		server = "http://" + server
-	}
-	secure, err := a.tls()
+	client, err := a.httpClient()
 	if err != nil {
 		return ""
 	}
+	header, _ := ProbeLiveness(ctx, client, withScheme(server), "")
+	return header.Get("Holdfast-Service")
+}
+
+// withScheme adds the default scheme to a server's URL if it has none.
+func withScheme(server string) string {
+	if !strings.Contains(server, "://") {
+		return "http://" + server
+	}
+	return server
+}
+
+// httpClient returns a client for single requests, which keeps no connection open.
+func (a *Flags) httpClient() (*http.Client, error) {
+	secure, err := a.tls()
+	if err != nil {
+		return nil, err
+	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig, transport.DisableKeepAlives = secure, true
-	header, _ := ProbeLiveness(ctx, &http.Client{Transport: transport}, server, "")
-	return header.Get("Holdfast-Service")
+	return &http.Client{Transport: transport}, nil
 }
 
 // ProbeLiveness requests /healthz from server and returns the response header. If id is not empty,

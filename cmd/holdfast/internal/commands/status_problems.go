@@ -1,0 +1,157 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/connect"
+	"holdfast/internal/locks/problems"
+)
+
+// maxClockDifference is how far the clocks of two servers may differ without a warning.
+const maxClockDifference = time.Minute
+
+// serviceCodes lists the problems that concern the whole service, whichever server reports them.
+var serviceCodes = []problems.Code{problems.NodeUnreachable, problems.NodeDiskFailed, problems.RedisFull}
+
+// readReport returns the problems of a server, or nil if the server does not list them.
+func readReport(ctx context.Context, flags connect.Flags, server string) *connect.Report {
+	var report *connect.Report
+	err := withConnectTimeout(ctx, func(ctx context.Context) (err error) {
+		report, err = flags.Problems(ctx, server)
+		return err
+	})
+	if err != nil {
+		return nil // the status then relies on the metrics, and its other requests report any failure
+	}
+	return report
+}
+
+// warnings returns the problems that a service can have even while it is ready.
+func (s *status) warnings() []string {
+	return slices.Concat(s.listedWarnings(), s.derivedWarnings(), differences(s.Servers))
+}
+
+// eachServer returns the configured servers. The only server has no name.
+func (s *status) eachServer() []serverStatus {
+	if len(s.Servers) == 0 {
+		return []serverStatus{{Ready: s.Ready, conditions: s.conditions, report: s.report}}
+	}
+	return s.Servers
+}
+
+// isListed reports whether any server lists a problem with the given code.
+func (s *status) isListed(code problems.Code) bool {
+	return slices.ContainsFunc(s.eachServer(), func(server serverStatus) bool {
+		return server.report != nil && slices.ContainsFunc(server.report.Problems, func(p problems.Problem) bool { return p.Code == code })
+	})
+}
+
+// listedWarnings returns a line for each problem that the servers list. Servers with the same
+// problem share a line.
+func (s *status) listedWarnings() []string {
+	var found groups[problems.Problem]
+	for _, server := range s.eachServer() {
+		if server.report == nil {
+			continue
+		}
+		for _, problem := range server.report.Problems {
+			if problem.Code != problems.NotReady || server.Ready { // otherwise the status already shows the reason
+				found.add(problem, server.Server)
+			}
+		}
+	}
+	var warnings []string
+	for _, problem := range found.keys {
+		line := fmt.Sprintf("%s; see %s in docs/troubleshooting.md", problem.Message, problem.Code)
+		if len(s.Servers) > 0 && !slices.Contains(serviceCodes, problem.Code) {
+			line = found.servers(problem) + ": " + line
+		}
+		warnings = append(warnings, line)
+	}
+	return warnings
+}
+
+// differences returns the problems that only a comparison of the servers reveals, except for their
+// auth files. It ignores servers up to 1.5.
+func differences(servers []serverStatus) []string {
+	if _, other := findSeparate(servers); other != "" {
+		return nil
+	}
+	var limits groups[int]
+	var clocks []serverStatus
+	for _, server := range servers {
+		if server.report == nil {
+			continue
+		}
+		if server.conditions.store != "" { // the caller may read the metrics
+			limits.add(server.conditions.maxHolds, server.Server)
+		}
+		if server.report.ClockAhead != nil {
+			clocks = append(clocks, server)
+		}
+	}
+	var warnings []string
+	if len(limits.keys) > 1 {
+		warnings = append(warnings, describeLimits(limits))
+	}
+	if warning := compareClocks(clocks); warning != "" {
+		warnings = append(warnings, warning)
+	}
+	return warnings
+}
+
+func describeLimits(limits groups[int]) string {
+	var parts []string
+	for _, limit := range limits.keys {
+		value := strconv.Itoa(limit)
+		if limit == 0 {
+			value = "no limit"
+		}
+		parts = append(parts, value+" on "+limits.servers(limit))
+	}
+	return "the servers have different values of MAX_HOLDS: " + strings.Join(parts, "; ") + "; see docs/troubleshooting.md#servers-have-different-limits"
+}
+
+// compareClocks returns a warning if the clocks of the given servers differ, and otherwise "". The
+// warning first names the clock that is furthest from this machine's, which is probably the wrong one.
+func compareClocks(servers []serverStatus) string {
+	if len(servers) == 0 {
+		return ""
+	}
+	byClock := func(a, b serverStatus) int { return cmp.Compare(*a.report.ClockAhead, *b.report.ClockAhead) }
+	suspect, other, relation := slices.MaxFunc(servers, byClock), slices.MinFunc(servers, byClock), "ahead of"
+	difference := *suspect.report.ClockAhead - *other.report.ClockAhead
+	if difference <= maxClockDifference {
+		return ""
+	}
+	if other.report.ClockAhead.Abs() > suspect.report.ClockAhead.Abs() {
+		suspect, other, relation = other, suspect, "behind"
+	}
+	return fmt.Sprintf("the clock of %s is %v %s the clock of %s; see docs/troubleshooting.md#servers-have-different-clocks",
+		suspect.Server, difference.Round(time.Second), relation, other.Server)
+}
+
+// groups collects the names of servers under keys. The zero value is empty.
+type groups[K comparable] struct {
+	keys    []K // in the order of their first use
+	members map[K][]string
+}
+
+func (g *groups[K]) add(key K, server string) {
+	if g.members == nil {
+		g.members = map[K][]string{}
+	}
+	if g.members[key] == nil {
+		g.keys = append(g.keys, key)
+	}
+	g.members[key] = append(g.members[key], server)
+}
+
+// servers returns the names under key, separated by commas.
+func (g *groups[K]) servers(key K) string { return strings.Join(g.members[key], ", ") }

@@ -1,0 +1,77 @@
+package commands
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/connect"
+)
+
+// fakeHealth is what a server reports to "holdfast status".
+type fakeHealth struct {
+	problems   string // the elements of the list, or "1.5" for a server without a list
+	metrics    string
+	clockAhead time.Duration
+}
+
+func (f fakeHealth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Date", time.Now().Add(f.clockAhead).UTC().Format(http.TimeFormat))
+	switch {
+	case r.URL.Path == "/metrics":
+		w.Header().Set("Content-Type", "text/plain")
+		fmt.Fprintf(w, "holdfast_store_info{store=\"raft\"} 1\n%s\n", f.metrics)
+	case r.URL.Path == "/readyz":
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"status":"ready"}`)
+	case r.URL.Path == "/problems" && f.problems != "1.5":
+		fmt.Fprintf(w, `{"problems":[%s]}`, f.problems)
+	default:
+		http.NotFound(w, r)
+	}
+}
+
+func TestStatusCombinesTheProblemsOfAllServers(t *testing.T) {
+	const (
+		down       = `{"code":"node_unreachable","message":"node n3 is unreachable"}`
+		slow       = `{"code":"store_slow","message":"the store is slow"}`
+		oldTrouble = "holdfast_store_slow 1\nholdfast_raft_connections_refused 1\n" +
+			"holdfast_last_rejection_age_seconds{reason=\"open_files\"} 3.5\nholdfast_last_rejection_age_seconds{reason=\"max_holds\"} 61"
+	)
+	for name, test := range map[string]struct {
+		servers [3]fakeHealth
+		want    string // a regular expression for all lines; A, B and C stand for the servers
+	}{
+		"healthy":        {[3]fakeHealth{{}, {}, {clockAhead: 20 * time.Second}}, ""},
+		"whole service":  {[3]fakeHealth{{problems: down}, {problems: down}, {}}, "node n3 is unreachable; see node_unreachable in docs/troubleshooting.md"},
+		"some servers":   {[3]fakeHealth{{problems: slow, metrics: "holdfast_store_slow 1"}, {}, {problems: slow}}, "A, C: the store is slow; see store_slow in .*"},
+		"a later code":   {[3]fakeHealth{{}, {problems: `{"code":"new","message":"text","since":1}`}, {}}, "B: text; see new in .*"},
+		"limits":         {[3]fakeHealth{{metrics: "holdfast_max_holds 1e+06"}, {metrics: "holdfast_max_holds 10"}, {}}, ".* MAX_HOLDS: 1000000 on A; 10 on B; no limit on C; see .*"},
+		"clock ahead":    {[3]fakeHealth{{}, {clockAhead: 2 * time.Hour}, {}}, `the clock of B is (1h59m|2h0m)\d+s ahead of the clock of [AC]; see .*`},
+		"clock behind":   {[3]fakeHealth{{}, {}, {clockAhead: -5 * time.Minute}}, `the clock of C is [45]m\d+s behind the clock of [AB]; see .*`},
+		"own clock":      {[3]fakeHealth{{clockAhead: time.Hour}, {clockAhead: time.Hour}, {clockAhead: time.Hour}}, ""},
+		"1.5 and differ": {[3]fakeHealth{{problems: "1.5", metrics: "holdfast_max_holds 10", clockAhead: time.Hour}, {problems: "1.5"}, {}}, ""},
+		"1.5 and 1.6": {[3]fakeHealth{{problems: "1.5", metrics: oldTrouble}, {problems: slow}, {}}, "B: the store is slow; see store_slow in .*\n" +
+			"the store of A is slow; see docs/troubleshooting.md#locking-is-slow\n" +
+			"A cannot open new connections to other nodes; its log says why\n" +
+			`A rejected a request 3s ago \(reason open_files\); see docs/troubleshooting.md#requests-are-rejected`},
+	} {
+		var flags connect.Flags
+		var names []string
+		for i, health := range test.servers {
+			server := httptest.NewServer(health)
+			defer server.Close()
+			flags.Server = append(flags.Server, server.URL+"/")
+			names = append(names, server.URL+"/", "ABC"[i:i+1])
+		}
+		s := status{Ready: true, Servers: probeServers(t.Context(), flags)}
+		got := strings.NewReplacer(names...).Replace(strings.Join(s.warnings(), "\n"))
+		if !regexp.MustCompile("^" + test.want + "$").MatchString(got) {
+			t.Errorf("%s: got\n%s\nwant\n%s", name, got, test.want)
+		}
+	}
+}
