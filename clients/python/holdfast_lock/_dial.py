@@ -10,7 +10,6 @@ import os
 import selectors
 import socket
 import ssl
-import weakref
 from collections.abc import Callable, Generator
 from typing import Any, TypeVar
 
@@ -41,19 +40,26 @@ def addresses(
 
 def new_socket(service: Service, family: int, priority: bool) -> socket.socket:
     """Returns a socket. With `priority`, it may come from the reserve."""
+    if service.pid != os.getpid():  # a greenlet survives a fork
+        raise ConnectionError("the request belongs to the parent process")
     # Refill the reserve of spare sockets first, so that this connection does
     # not take a file descriptor that the reserve needs.
     service.reserve.refill()
-    return service.reserve.open(family) if priority else socket.socket(family)
+    sock = service.reserve.open(family) if priority else socket.socket(family)
+    service.track(sock)
+    return sock
 
 
-def wrap(sock: socket.socket, server: Server) -> socket.socket:
+def wrap(
+    service: Service, sock: socket.socket, server: Server
+) -> socket.socket:
     """Prepares a connected socket for TLS, if `server` uses it. The caller
     must make the TLS handshake."""
     if context := server.tls_context():
-        return context.wrap_socket(
+        sock = context.wrap_socket(
             sock, server_hostname=server.name, do_handshake_on_connect=False
         )
+        service.track(sock)
     return sock
 
 
@@ -78,12 +84,11 @@ def connect(
     for family, address in addresses(service, server, priority):
         try:
             sock = new_socket(service, family, priority)
-            sock = yield from _establish(sock, server, address)
+            sock = yield from _establish(service, sock, server, address)
         except OSError as error:
             failure = error
             continue
         service.connected(server, family, address)
-        service.sockets.append(weakref.ref(sock, service.sockets.remove))
         return sock
     raise failure
 
@@ -109,7 +114,7 @@ def exchange(
 
 
 def _establish(
-    sock: socket.socket, server: Server, address: Any
+    service: Service, sock: socket.socket, server: Server, address: Any
 ) -> Steps[socket.socket]:
     """Makes the TCP and TLS handshakes. It closes `sock` if they fail."""
     try:
@@ -117,7 +122,7 @@ def _establish(
         while not is_connected(sock):
             yield
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        sock = wrap(sock, server)
+        sock = wrap(service, sock, server)
         yield from finish_tls(sock)
         return sock
     except BaseException:

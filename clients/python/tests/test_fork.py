@@ -9,7 +9,7 @@ import unittest
 
 from holdfast_lock import Client, Error, Lost
 
-from .harness import SOURCE, TestCase, eventually
+from .harness import SOURCE, TestCase, eventually, needs
 
 
 def in_child(work):
@@ -128,6 +128,86 @@ class ProcessTest(TestCase):
         )
         self.assertEqual((result.returncode, result.stderr), (0, ""))
         self.assertFalse(self.locks.check("left"))
+
+    def assert_prints(self, program, output):
+        result = self.run_program(program)
+        self.assertEqual((result.stdout, result.stderr), (output, ""))
+
+    def test_lock_is_lost_after_a_fork_that_bypasses_the_hooks(self):
+        program = """
+import ctypes, os, sys
+from holdfast_lock import Client
+with Client(sys.argv[1]).hold("unhooked", exp=600) as held:
+    lost = held.lost
+    if ctypes.PyDLL(None).fork() == 0:  # as uWSGI does
+        print(lost.is_set(), lost.wait(0), flush=True)
+        os._exit(0)
+    os.wait()
+    print(lost.is_set())
+"""
+        self.assert_prints(program, "True True\nFalse\n")
+
+    @needs("gevent")
+    def test_fork_wakes_a_greenlet_that_waits_for_the_loss(self):
+        program = """
+from gevent import monkey
+monkey.patch_all()
+import gevent, os, sys
+from holdfast_lock import Client
+with Client(sys.argv[1]).hold("watched", exp=600) as held:
+    watcher = gevent.spawn(held.lost.wait)
+    gevent.sleep(0)
+    if os.fork() == 0:
+        watcher.join(30)
+        print(watcher.value, flush=True)
+        os._exit(0)
+    os.waitpid(-1, 0)
+    print(watcher.value)
+"""
+        self.assert_prints(program, "True\nNone\n")
+
+    @needs("gevent")
+    def test_copied_query_succeeds_in_both_processes(self):
+        program = """
+from gevent import monkey
+monkey.patch_all()
+import gevent, os, sys
+from holdfast_lock import Client, _registry
+locks = Client(sys.argv[1])
+query = gevent.spawn(locks.get, "queried")
+while not (query.ready() or _registry.service_of(locks._settings).sockets):
+    gevent.sleep(0)
+child = os.fork()
+if child:
+    os.waitpid(child, 0)
+print(query.get().key, flush=True)
+"""
+        self.assert_prints(program, "queried\nqueried\n")
+
+    def test_child_that_unwinds_its_tasks_leaves_the_parent_alone(self):
+        program = """
+import asyncio, os, sys
+from holdfast_lock import AsyncClient
+locks, loop = AsyncClient(sys.argv[1]), asyncio.new_event_loop()
+async def hold():
+    async with locks.hold("unwound", exp=600):
+        await asyncio.Event().wait()
+async def count():
+    lock = await locks.get("unwound")
+    return len(lock.holders), len(lock.waiters)
+tasks = [loop.create_task(hold()) for _ in range(2)]
+while loop.run_until_complete(count()) != (1, 1):
+    pass
+if os.fork() == 0:
+    for task in tasks:
+        task.cancel()
+    loop.run_until_complete(asyncio.wait(tasks))
+    os._exit(0)
+os.wait()
+print(loop.run_until_complete(count()), flush=True)
+os._exit(0)
+"""
+        self.assert_prints(program, "(1, 1)\n")
 
     def test_stopped_process_finds_its_hold_lost(self):
         program = """
