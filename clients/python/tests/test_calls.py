@@ -181,8 +181,9 @@ class AsyncCallsTest(TestCase, unittest.IsolatedAsyncioTestCase):
         with self.assertLogs("holdfast_lock", "WARNING") as logs:
             with self.assertRaises(LookupError):
                 await AsyncClient(self.server.url).lead("leader", work)
-        (warning,) = logs.output
+        warning, end = logs.output
         self.assertIn("lead('leader') returns immediately", warning)
+        self.assertIn("lead('leader') has stopped campaigning", end)
 
     async def test_leader_is_cancelled_when_it_is_lost(self):
         locks = AsyncClient(self.server.url)

@@ -25,7 +25,8 @@ def examples_of(*pages):
     )
 
 
-# Every example on these pages is a complete program, followed by its output.
+# Every example on these pages is a complete program, followed by its output,
+# or a FastAPI application that test_fastapi_examples.py serves.
 PROGRAMS = examples_of(
     SOURCE / "README.md",
     DOCS / "../README.md",
@@ -82,10 +83,13 @@ class ProgramsTest(TestCase):
         self.assertGreater(ran, 2)
 
     def test_every_program_is_followed_by_its_output(self):
-        self.assertEqual([code for code, output in PROGRAMS if not output], [])
+        self.assertEqual(
+            {code for code, output in PROGRAMS if not output},
+            {example("lifespan="), example("StreamingResponse")},
+        )
 
     def test_election_examples_lead_until_sigterm(self):
-        elections = [found for found in PROGRAMS if ".lead(" in found[0]]
+        elections = [p for p in PROGRAMS if ".lead(" in p[0] and p[1]]
         self.assertTrue(elections)
         # python.md tells a leader with background work to wait without a
         # timeout.

@@ -1,0 +1,71 @@
+"""What `lead` logs when it stops campaigning."""
+
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
+
+from holdfast_lock import AsyncClient, Error
+
+from .harness import TestCase
+
+LOGGER = "holdfast_lock"
+
+
+def fail(held):
+    raise ConnectionError("the database is down")
+
+
+async def fail_async(held):
+    fail(held)
+
+
+class LeadLogTest(TestCase):
+    def lead(self, work, key="scheduler"):
+        return AsyncClient(self.server.url).lead(key, work, exp=600)
+
+    def logged(self, kind, function, *arguments):
+        """Returns the one message that a call logs as it raises `kind`."""
+        with self.assertLogs(LOGGER, "ERROR") as logs, self.assertRaises(kind):
+            function(*arguments)
+        (record,) = logs.records
+        self.assertIsInstance(record.exc_info[1], kind)
+        return record.getMessage()
+
+    def test_exception_of_the_work_is_logged_and_raised(self):
+        self.assertEqual(
+            self.logged(ConnectionError, asyncio.run, self.lead(fail_async)),
+            "lead('scheduler') has stopped campaigning: "
+            "ConnectionError('the database is down')",
+        )
+
+    def test_rejected_campaign_is_logged(self):
+        campaign = self.lead(fail_async, key="k" * 1000)
+        self.assertIn("at most 512", self.logged(Error, asyncio.run, campaign))
+
+    def test_cancellation_that_escapes_from_the_work_is_logged(self):
+        async def work(held):
+            helper = asyncio.create_task(asyncio.Event().wait())
+            helper.cancel()
+            await helper
+
+        self.logged(asyncio.CancelledError, asyncio.run, self.lead(work))
+
+    def test_cancellation_of_the_task_is_not_logged(self):
+        async def work(held):
+            asyncio.current_task().cancel()
+            await asyncio.Event().wait()
+
+        with self.assertNoLogs(LOGGER, "ERROR"):
+            with self.assertRaises(asyncio.CancelledError):
+                asyncio.run(self.lead(work))
+
+    def test_exception_in_a_thread_pool_is_logged(self):
+        def lead():
+            with ThreadPoolExecutor() as pool:
+                pool.submit(self.locks.lead, "pool", fail, exp=600).result()
+
+        self.assertIn("lead('pool')", self.logged(ConnectionError, lead))
+
+    def test_exception_in_the_main_thread_is_only_raised(self):
+        with self.assertNoLogs(LOGGER, "ERROR"):
+            with self.assertRaises(ConnectionError):
+                self.locks.lead("main", fail, exp=600)
