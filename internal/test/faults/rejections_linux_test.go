@@ -189,7 +189,7 @@ func (r *rejecting) fillRedis() {
 		r.redis("SET report owner NX PX 60000")
 	}
 	r.wantLogged(`"msg":"rejecting requests","reason":"unavailable"`)
-	r.wantStatus("the Redis backend is full")
+	r.wantStatus("see redis_full in")
 	r.alerts["HoldfastRedisFull"], r.alerts["HoldfastRedisFails"], r.alerts["HoldfastUnavailable"] = true, true, true
 	r.wantAlerts()
 	setMaxMemory("0")
@@ -225,7 +225,7 @@ func (r *rejecting) stopNode() {
 	if err := node.Terminate(); err != nil {
 		r.t.Fatal(err)
 	}
-	r.wantStatus("is unreachable; start or replace it")
+	r.wantStatus("before you restart another node; see node_unreachable in")
 	r.alerts["HoldfastNodesAway"] = true
 	r.wantAlerts()
 	if err := node.Start(r.t.Context()); err != nil {

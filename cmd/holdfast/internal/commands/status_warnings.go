@@ -89,7 +89,7 @@ func (s *status) derivedWarnings() []string {
 		return warnings
 	}
 	// Each waiter counts toward the limit with at least one key.
-	if limit := s.conditions.maxHolds; limit > 0 && s.Holds != nil && *s.Holds+*s.Waiters >= limit {
+	if limit := s.conditions.maxHolds; limit > 0 && s.Holds != nil && *s.Holds+*s.Waiters >= limit && !s.isListed(problems.MaxHolds) {
 		warnings = append(warnings, fmt.Sprintf("the limit of %d locks (MAX_HOLDS) is reached, so new locks are rejected; %s", limit, seeRejections))
 	}
 	if s.conditions.redisFull && !s.isListed(problems.RedisFull) {

@@ -7,16 +7,59 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"holdfast"
 	"holdfast/cmd/holdfast/internal/settings"
 	"holdfast/internal/access/certs"
 	"holdfast/internal/locks/problems"
+	"holdfast/internal/locks/rejections"
+	"holdfast/internal/platform/lists"
 	"holdfast/internal/test/bubble"
 )
+
+func TestProblemsAreListedWhileTheStoreIsDown(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		log := slog.New(slog.DiscardHandler)
+		store, err := openMemory(new(limitSettings), log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer store.Close()
+		store.ready = func(ctx context.Context) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		expired, err := certs.NewCA("test", time.Now(), time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := new(Command)
+		c.PeerCA = settings.NonEmpty(filepath.Join(t.TempDir(), "ca.pem"))
+		if err := os.WriteFile(string(c.PeerCA), expired.Cert, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		h := &health{store: store, maxHolds: 1, slow: new(slowStore), rejections: rejections.NewRecorder(log), expiries: c.certExpiries()}
+		h.slow.Store(true)
+		h.rejections.Count(rejections.OpenFiles)
+		for range 3 {
+			time.Sleep(10 * time.Second)
+			h.rejections.RecordDenial(rejections.Denial{Code: holdfast.CodeForbidden})
+		}
+
+		began := time.Now()
+		state := h.state(t.Context())
+		got := lists.Map(state.Problems(), func(p problems.Problem) problems.Code { return p.Code })
+		want := []problems.Code{problems.NotReady, problems.StoreSlow, problems.Forbidden, "open_files", problems.CertificateExpires}
+		if took := time.Since(began); !slices.Equal(got, want) || took > time.Second {
+			t.Errorf("got %v after %v, want %v within a second", got, took, want)
+		}
+	})
+}
 
 func TestEveryFailedReloadIsAProblemUntilItIsFixed(t *testing.T) {
 	authority, err := certs.NewCA("test", time.Now(), time.Hour)
