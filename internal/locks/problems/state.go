@@ -111,7 +111,7 @@ func (s *State) fileProblems() (list []Problem) {
 	const stillOld = "the server still uses the previous version of "
 	const anyFile = stillOld + "a changed auth file or certificate"
 	for _, files := range s.FailedReloads {
-		message := stillOld + strings.Join(files, ", ") + ", and could not restart, because the new version cannot be loaded; its log says why"
+		message := stillOld + strings.Join(files, ", ") + ", because it cannot load the new one; fix the error in its log before you restart it"
 		list = append(list, Problem{ReloadFailed, message, anyFile})
 	}
 	for _, file := range s.StaleMounts {
