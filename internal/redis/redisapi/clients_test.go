@@ -51,6 +51,10 @@ func TestRealClients(t *testing.T) {
 		for _, file := range []string{"redlock.js", "node-redis.js", "semaphore.js", "ioredfour.js"} {
 			t.Run(file, func(t *testing.T) { run(t, dir, "node", file, host, port) })
 		}
+		t.Run("redis-semaphore survives a failed release", func(t *testing.T) {
+			host, port, _ := net.SplitHostPort(serve(t, losesRelease{newMemory(t), "semaphore:exports"}, Options{}))
+			run(t, dir, "node", "semaphore-outage.js", host, port)
+		})
 	})
 }
 

@@ -14,8 +14,9 @@ import (
 // write in front of it has failed, and a client that resends the pipeline, as go-redis does, would
 // repeat that write without the lock. Two rules prevent this:
 //
-//  1. Once an outage has failed a job, the later stages of its batch fail without running.
-//  2. If a data write has failed in either way, and more input had already arrived when its batch
+//  1. After a job that stops the pipeline (see stopsPipeline), the later stages of its batch fail
+//     without running.
+//  2. If that job or a skipped one is a data write, and more input had already arrived when its batch
 //     started, the following batches fail too, until the server has caught up with the client's input.
 //     The server cannot see where a pipeline ends, and one pipeline can form several batches.
 //
@@ -50,6 +51,19 @@ func (a *access) isOutage(kind jobKind, err error) bool {
 	return rejection.Code == holdfast.CodeUnavailable && !full
 }
 
+// stopsPipeline reports whether an outage has failed j in a way that must fail the jobs behind it.
+//
+// TRYAGAIN always does, because clients resend the pipeline after that reply. They report UNKNOWN to
+// the program instead, so it matters only if data may be missing when the lock is released. ZREM does
+// not count as such data: semaphores release with it, and the jobs behind it are often other callers'
+// renewals that isRenewal cannot recognize.
+func (j *job) stopsPipeline() bool {
+	return j.hitOutage && (j.reply != errUnknown || j.kind == storesData && j.name != "ZREM")
+}
+
+// stopsLaterBatches reports whether j is a data write to which rule 2 can apply.
+func (j *job) stopsLaterBatches() bool { return j.kind == storesData && j.stopsPipeline() }
+
 // isRenewal reports whether lock libraries renew with the command called name, which changes only a TTL.
 func isRenewal(name string) bool {
 	return name == "EXPIRE" || name == "PEXPIRE" || name == "EXPIREAT" || name == "PEXPIREAT"
@@ -81,17 +95,14 @@ func (c *connection) mayContinue(batch []*job, hasNext bool) bool {
 // hasPendingInput reports whether input has arrived that is not part of the current batch.
 func (c *connection) hasPendingInput() bool { return c.hasMore() || hasUnreadInput(c.outbox) }
 
-// planSkipping decides whether rule 2 applies to the batch after the given one. The skipped argument
-// says whether it has applied to the given batch, and hasNext is that of runBatch.
+// planSkipping starts, extends or ends rule 2 after a batch that has triggered the rule or was
+// skipped by it. The skipped argument says which, and hasNext is that of runBatch.
 //
 // planSkipping must be called before the replies are sent. Input that arrives after that may be the
 // client's retry, which has to run.
 func (c *connection) planSkipping(batch []*job, skipped, hasNext bool) {
-	lostWrite := slices.ContainsFunc(batch, func(j *job) bool { return j.hitOutage && j.kind == storesData })
 	outageContinues := slices.ContainsFunc(batch, func(j *job) bool { return j.hitOutage && j.renews })
 	switch {
-	case !skipped && !lostWrite:
-		c.skipUntil = time.Time{}
 	case !hasNext && !c.hasPendingInput():
 		c.skipUntil = time.Time{}
 	case !skipped || outageContinues:

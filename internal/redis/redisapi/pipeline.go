@@ -13,7 +13,7 @@ package redisapi
 //  5. A data write follows all earlier lock commands, except in a batch that keeps alternating between
 //     the two. Such a batch would otherwise need a commit for every few commands.
 //
-// If an outage fails a job, the later stages do not run; see outage.go.
+// A job that an outage has failed can stop the later stages; see outage.go.
 
 // jobKind determines which other jobs of its batch a job must follow.
 type jobKind int

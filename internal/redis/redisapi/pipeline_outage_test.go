@@ -71,14 +71,15 @@ func TestReleaseFailsBehindACommandThatAnOutageHasFailed(t *testing.T) {
 	filler := "PING " + strings.Repeat("x", firstBuffer-framing)
 	pipelines := map[string][]string{
 		"one batch":          {write, release},
-		"a failed read":      {"GET down/result", release},
 		"a full read buffer": {write, filler, release},
 		"too many commands":  append(append([]string{write}, strings.Split(strings.Repeat("PING,", 2*maxBatch)+"PING", ",")...), release),
 		"PUBLISH in between": {write, "PUBLISH results 1", release},
 		"BLPOP in between":   {write, "BLPOP signal 0.01", release},
 		"a write in MULTI":   {"MULTI", write, "EXEC", release},
 		"a release in MULTI": {write, "MULTI", release, "EXEC"},
-		"a skipped write":    {"GET down/result", "SET result 1 PX 60000", "PUBLISH results 1", release},
+		"INCR":               {"INCR down/count", release},
+		"HSET":               {"HSET down/results a 1", release},
+		"a skipped ZREM":     {write, "ZREM tasks a", "PUBLISH results 1", release},
 	}
 	for outcome, fail := range map[string]func(context.Context) error{"no effect": noLeader, "unknown": func(context.Context) error { return errLost }} {
 		open := func(t *testing.T) storeapi.Store { return partlyDown{newMemory(t), fail} }
@@ -95,6 +96,53 @@ func TestReleaseFailsBehindACommandThatAnOutageHasFailed(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Behind a command that is not a data write, or is a semaphore's release, the reply decides.
+func TestOnlyTryAgainStopsAPipelineBehindOtherCommands(t *testing.T) {
+	const release = "DELIFEQ job me"
+	pipelines := map[string][]string{
+		"a read":                   {"GET down/result", release},
+		"a read and a write":       {"GET down/result", "SET result 1 PX 60000", "PUBLISH results 1", release},
+		"an acquisition":           {"SET down/lock me NX PX 60000", "SET result 1 PX 60000", release},
+		"a release":                {"DEL down/lock", "ZREM permits a", release},
+		"ZREM":                     {"ZREM down/permits a", release},
+		"ZREM in an earlier batch": {"ZREM down/permits a", "PUBLISH results 1", release},
+	}
+	for _, outage := range []struct {
+		fail                func(context.Context) error
+		first, last, exists string
+	}{
+		{noLeader, "-TRYAGAIN ", "-TRYAGAIN ", "1"},
+		{func(context.Context) error { return errLost }, "-UNKNOWN ", "1", "0"},
+		{func(ctx context.Context) error { return holdfast.Unknown(noLeader(ctx)) }, "-UNKNOWN ", "1", "0"},
+	} {
+		for name, commands := range pipelines {
+			t.Run(strings.Trim(outage.first, "- ")+"/"+name, func(t *testing.T) {
+				c := dial(t, serve(t, partlyDown{newMemory(t), outage.fail}, Options{}))
+				c.expect("SET job me NX PX 60000", "+OK")
+				got := c.sendAll(commands...)
+				if !strings.HasPrefix(got[0], outage.first) || !strings.HasPrefix(got[len(got)-1], outage.last) {
+					t.Errorf("got %q, want %q first and %q last", got, outage.first, outage.last)
+				}
+				c.expect("EXISTS job", outage.exists)
+			})
+		}
+	}
+}
+
+// losesRelease is a store that cannot tell whether it has changed the held lock with the given key,
+// as after the death of a leader.
+type losesRelease struct {
+	storeapi.Store
+	key string
+}
+
+func (s losesRelease) Transact(ctx context.Context, t storeapi.Transaction) (storeapi.TransactionResult, error) {
+	if slices.ContainsFunc(t.Changes, func(u storeapi.Update) bool { return u.Token.Key == s.key && u.Token.Version != 0 }) {
+		return storeapi.TransactionResult{}, holdfast.Unknown(noLeader(ctx))
+	}
+	return s.Store.Transact(ctx, t)
 }
 
 func TestOnlyAFailedDataWriteStopsTheNextBatch(t *testing.T) {
