@@ -27,6 +27,7 @@ func lockOptions(addr string) *redis.Options {
 		MaxRetries:      60, // about 15 seconds
 		MinRetryBackoff: 250 * time.Millisecond,
 		MaxRetryBackoff: 250 * time.Millisecond,
+		ReadTimeout:     5 * time.Second,
 		ConnMaxIdleTime: 5 * time.Second, // omit this line without TLS
 
 		DialerRetries:      60, // omit these two lines before go-redis 9.24
