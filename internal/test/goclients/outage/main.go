@@ -3,13 +3,14 @@
 //
 // The arguments are the server's address, its CA file, and the time over which the workers finish.
 // The command prints a line once it holds the locks, and continues when its input is closed. It fails
-// if a write was acknowledged although it ran without the lock.
+// if a write was acknowledged although it ran without the lock, or if no write was acknowledged.
 package main
 
 import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -33,6 +34,24 @@ func must[T any](value T, err error) T {
 	return value
 }
 
+// finish pipelines the write of result with the release of lock, and reports whether the lock was
+// still held. If the server fails the write, finish resends the pipeline, as the manual allows. Some
+// writes are therefore acknowledged even if a busy machine prolongs the outage.
+func finish(ctx context.Context, client *redis.Client, lock, result string) (held bool, err error) {
+	deadline := time.Now().Add(time.Minute)
+	for {
+		pipeline := client.Pipeline()
+		written := pipeline.Set(ctx, result, "done", time.Hour)
+		released := pipeline.Eval(ctx, release, []string{lock}, "mine")
+		_, err := pipeline.Exec(ctx)
+		_, writeFailed := errors.AsType[redis.Error](written.Err())
+		if !writeFailed || time.Now().After(deadline) {
+			return released.Val() == int64(1), err
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
 func main() {
 	ctx, spread := context.Background(), must(time.ParseDuration(os.Args[3]))
 	trusted := x509.NewCertPool()
@@ -51,14 +70,13 @@ func main() {
 		running.Go(func() {
 			<-outage
 			time.Sleep(spread * time.Duration(i) / workers)
-			pipeline := client.Pipeline()
-			pipeline.Set(ctx, result, "done", time.Hour)
-			released := pipeline.Eval(ctx, release, []string{lock}, "mine")
-			if _, err := pipeline.Exec(ctx); err != nil {
+			held, err := finish(ctx, client, lock, result)
+			if err != nil {
+				log.Printf("%s: %v", lock, err)
 				return
 			}
 			acknowledged.Add(1)
-			if released.Val() != int64(1) {
+			if !held {
 				unlocked.Add(1)
 			}
 		})
@@ -68,6 +86,9 @@ func main() {
 	close(outage)
 	running.Wait()
 	log.Printf("%d of %d acknowledged writes ran without the lock", unlocked.Load(), acknowledged.Load())
+	if acknowledged.Load() == 0 {
+		log.Fatal("no write was acknowledged, want at least one")
+	}
 	if unlocked.Load() > 0 {
 		os.Exit(1)
 	}
