@@ -9,11 +9,13 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"holdfast"
 	"holdfast/internal/http/api"
+	"holdfast/internal/locks/problems"
 	"holdfast/internal/stores/memory"
 )
 
@@ -24,6 +26,7 @@ type testServer struct {
 	address string                          // unchanged by a restart
 	wrap    func(http.Handler) http.Handler // can intercept requests
 	down    func()
+	state   atomic.Pointer[problems.State] // nil while the server has no problems
 }
 
 // refuse writes a canned response instead of the server's.
@@ -55,13 +58,17 @@ func (s *testServer) up() {
 	if s.address == "" {
 		s.address = listener.Addr().String()
 	}
-	handler := api.New(s.store, api.Options{Count: s.store.Count, Version: "v1.5.0", Logger: slog.New(slog.DiscardHandler)})
+	handler := api.New(s.store, api.Options{Count: s.store.Count, State: s.currentState, Version: "v1.5.0", Logger: slog.New(slog.DiscardHandler)})
 	server := &http.Server{Handler: s.wrap(handler), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
 	go server.Serve(listener)
 	s.down = func() {
 		handler.Stop()
 		server.Close()
 	}
+}
+
+func (s *testServer) currentState(context.Context) problems.State {
+	return *cmp.Or(s.state.Load(), &problems.State{})
 }
 
 func (s *testServer) url(path string) string { return "http://" + s.address + path }

@@ -15,6 +15,7 @@ import { freeze } from "./lives.js";
 import * as locks from "./locks.js";
 import { visible } from "./names.js";
 import * as past from "./past.js";
+import * as problems from "./problems.js";
 import * as process from "./process.js";
 import { follow } from "./stream.js";
 import * as totals from "./totals.js";
@@ -33,6 +34,7 @@ let again = 0; // a timer, after a failed request
 let missed = 0; // a timer, while missed events arrive
 let stale = 0; // a timer during GRACE, then true
 let health; // the problem of the cluster, { level, text }, or undefined
+let serverHealth; // the number of the server's problems, in the same form; the cluster's problem takes precedence
 let shown = {}; // the fields of the address
 let list = "#"; // the address of the list that was shown last
 let scrolled = 0; // how far it was scrolled
@@ -107,7 +109,7 @@ function judge() {
     clearTimeout(stale);
     if (stale === true) freeze(false);
     stale = 0;
-    show("live", health?.text ?? "Live");
+    show("live", (health ?? serverHealth)?.text ?? "Live");
     return;
   }
   if (!stale) {
@@ -128,7 +130,7 @@ function judge() {
 
 function show(state, text, banner = "", loggedOut = false) {
   mark($("state"), "state", state);
-  mark($("state"), "health", health?.level);
+  mark($("state"), "health", (health ?? serverHealth)?.level);
   say($("state-text"), text);
   mark(document.querySelector("main"), "stale", state === "stale");
   say($("banner"), banner);
@@ -217,6 +219,10 @@ document.addEventListener("visibilitychange", refresh);
 header.refresh();
 cluster.start((problem) => {
   health = problem;
+  if (fresh || stale) judge();
+});
+problems.start((summary) => {
+  serverHealth = summary;
   if (fresh || stale) judge();
 });
 contention.start();
