@@ -23,8 +23,8 @@ import (
 )
 
 // HealthTimeout is how long a health check waits for the response. It is short because container
-// runtimes kill the check after a few seconds.
-const HealthTimeout = 2 * time.Second
+// runtimes kill the check after a few seconds. Only tests change it.
+var HealthTimeout = 2 * time.Second
 
 // Health implements "holdfast health".
 type Health struct {

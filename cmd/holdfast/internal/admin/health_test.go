@@ -9,9 +9,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast/cmd/holdfast/internal/settings"
 )
+
+// No test here waits for the timeout, so it must outlast a stall of the machine.
+func init() { HealthTimeout = time.Minute }
 
 // Another service on the port may respond to any path with 200.
 func TestAnotherServiceIsNotHealthy(t *testing.T) {
