@@ -39,26 +39,25 @@ def look_up(server: Server) -> list[Any]:
     """Resolves a server's host, and returns getaddrinfo's result."""
     host = server.address or server.host
     # The arguments are positional because Eventlet names them differently.
-    return _resolver()(host, server.port, 0, socket.SOCK_STREAM)
+    return _resolver(server)(host, server.port, 0, socket.SOCK_STREAM)
 
 
-def _resolver() -> Callable[..., list[Any]]:
+def _resolver(server: Server) -> Callable[..., list[Any]]:
     """Returns the getaddrinfo function to use.
 
     After gevent's patch_all(thread=False), lookups run in real threads.
     gevent's getaddrinfo would leak the descriptors of an event loop in each.
+
+    A host that needs no name server also bypasses gevent, because the caller
+    itself would wait for gevent's thread pool. If the process forked at that
+    moment, the caller's copy would wait forever.
     """
     resolver: Callable[..., list[Any]] = socket.getaddrinfo
-    if _gevent_uses_real_threads():
-        monkey = sys.modules["gevent.monkey"]
-        resolver = monkey.get_original("socket", "getaddrinfo")
+    if monkey := sys.modules.get("gevent.monkey"):
+        uses_dns = server.has_name and not server.address
+        if not (uses_dns and monkey.is_module_patched("threading")):
+            resolver = monkey.get_original("socket", "getaddrinfo")
     return resolver
-
-
-def _gevent_uses_real_threads() -> bool:
-    """Whether gevent is loaded, but has not turned threads into greenlets."""
-    monkey = sys.modules.get("gevent.monkey")
-    return bool(monkey and not monkey.is_module_patched("threading"))
 
 
 def addresses_in(found: list[Any]) -> list[str]:

@@ -130,7 +130,9 @@ class ProcessTest(TestCase):
         self.assertFalse(self.locks.check("left"))
 
     def assert_prints(self, program, output):
-        result = self.run_program(program)
+        # Python 3.12 warns of a fork in a process with several threads.
+        quiet = os.environ | {"PYTHONWARNINGS": "ignore::DeprecationWarning"}
+        result = self.run_program(program, env=quiet)
         self.assertEqual((result.stdout, result.stderr), (output, ""))
 
     def test_lock_is_lost_after_a_fork_that_bypasses_the_hooks(self):
@@ -172,15 +174,14 @@ with Client(sys.argv[1]).hold("watched", exp=600) as held:
 from gevent import monkey
 monkey.patch_all()
 import gevent, os, sys
-from holdfast_lock import Client, _registry
-locks = Client(sys.argv[1])
+from holdfast_lock import Client
+locks = Client(sys.argv[1].replace("127.0.0.1", "localhost"))
 query = gevent.spawn(locks.get, "queried")
-while not (query.ready() or _registry.service_of(locks._settings).sockets):
-    gevent.sleep(0)
+gevent.sleep(0)  # the query runs until it first has to wait
 child = os.fork()
 if child:
     os.waitpid(child, 0)
-print(query.get().key, flush=True)
+print(query.get(timeout=30).key, flush=True)
 """
         self.assert_prints(program, "queried\nqueried\n")
 
