@@ -23,7 +23,7 @@ const scheduleLookupTimeout = 2 * time.Second
 // warnIfScheduleIsMissing prints a warning, even with --quiet, if a run without --schedule has
 // locked the key of a scheduled job's run. It contacts the server only if a key ends in a scheduled
 // time, and prints nothing if the lookup fails.
-func (c *Command) warnIfScheduleIsMissing(ctx context.Context, locks *client.Client) {
+func (c *Command) warnIfScheduleIsMissing(ctx context.Context, locks *client.Client, held *client.Held) {
 	i := slices.IndexFunc(c.Key, func(key string) bool {
 		_, isRun := jobs.ScheduledTime(key)
 		return isRun
@@ -32,6 +32,10 @@ func (c *Command) warnIfScheduleIsMissing(ctx context.Context, locks *client.Cli
 		return
 	}
 	key, name := c.Key[i], jobs.Name(c.Key[i])
+	// If an outage starts now, the lock must outlast the lookup, or the command would not start, even
+	// with --keep-going.
+	ctx, cancel := context.WithTimeout(ctx, min(scheduleLookupTimeout, held.Left()/4))
+	defer cancel()
 	if !usesSchedule(ctx, locks, name) {
 		return
 	}
@@ -45,8 +49,6 @@ func (c *Command) warnIfScheduleIsMissing(ctx context.Context, locks *client.Cli
 
 // usesSchedule reports whether the server knows that the named job runs with --schedule.
 func usesSchedule(ctx context.Context, locks *client.Client, name string) bool {
-	ctx, cancel := context.WithTimeout(ctx, scheduleLookupTimeout)
-	defer cancel()
 	summary, err := locks.Jobs(ctx, holdfast.JobsRequest{Prefix: name + "/", Limit: holdfast.MaxPage})
 	i := slices.IndexFunc(summary.Jobs, func(job holdfast.Job) bool { return jobs.Name(job.Last.Key) == name })
 	if err != nil || i < 0 {

@@ -230,6 +230,25 @@ func TestRerunWithoutScheduleGetsAWarning(t *testing.T) {
 	}
 }
 
+func TestScheduleLookupDoesNotOutlastAShortTTL(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server := holdfasttest.Start(t)
+		m := newMachine(t, server, "")
+		m.Key, m.Done, m.Exp = []string{"report/1999-12-31T00:00Z"}, 0, shortestExp
+		m.owner, m.locks = m.newOwner(), (&faultyReports{fault: hang}).client(t, server)
+		began := time.Now()
+		held, err := m.await(t.Context(), func() {}, m.locks, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer m.unlock(held)
+		// During an outage, renewals fail too, and a lock that has expired prevents the start.
+		if took := time.Since(began); took > m.Exp/3 {
+			t.Errorf("the start took %v, want at most a third of the TTL of %v", took, m.Exp)
+		}
+	})
+}
+
 func TestRerunSaysIfItCannotTellWhetherTheLatestRunFailed(t *testing.T) {
 	const saturdays, earlier, latest = "0 0 * * sat", "billing/1999-12-25T00:00Z", "billing/2000-01-01T00:00Z"
 	for name, test := range map[string]struct {
