@@ -208,6 +208,14 @@ class CertificatesTest(unittest.TestCase):
             with self.subTest(name):
                 self.assertEqual(locks.get("a").key, "a")
 
+    def test_renewal_in_the_own_release_is_found_after_a_deployment(self):
+        locks = self.deploy(json.loads(LAYOUTS.read_text()), {
+            "start": "current", "path": "tls",
+            "relink": {"current": "releases/42"}, "renewed": "releases/41/tls",
+        })
+        self.accept_only("new")
+        self.assertEqual(locks.get("a").key, "a")
+
     def deploy(self, layouts, case):
         """Returns a client that was created before the deployment of `case`
         renewed its certificate."""

@@ -3,9 +3,6 @@ package certs
 import (
 	"crypto/tls"
 	"os"
-	"path/filepath"
-	"runtime"
-	"strings"
 	"sync/atomic"
 )
 
@@ -23,59 +20,15 @@ func Client(f Files) (*tls.Config, error) {
 	if err != nil || f.Cert == "" {
 		return config, err
 	}
-	c := &clientCertificate{files: Files{Cert: absolute(f.Cert), Key: absolute(f.Key)}}
+	c := &clientCertificate{cert: locate(f.Cert), key: locate(f.Key)}
 	c.lastValid.Store(&config.Certificates[0])
 	config.GetClientCertificate = c.get
 	return config, nil
 }
 
-// absolute returns a name for the file that stays valid if the program changes its directory, or
-// if a deployment deletes that directory.
-func absolute(name string) string {
-	if runtime.GOOS == "windows" {
-		// Windows resolves ".." as text, and a name can be relative to a drive.
-		full, err := filepath.Abs(name)
-		if err != nil {
-			return name
-		}
-		return full
-	}
-	if !filepath.IsAbs(name) {
-		dir, err := os.Getwd()
-		if err != nil {
-			return name
-		}
-		name = dir + "/" + name
-	}
-	return resolveDotDot(name)
-}
-
-// resolveDotDot removes each ".." from an absolute name, because the directory in front of it may be
-// deleted later. It follows a symbolic link only if ".." leaves that link. All other links stay in
-// the name, because a deployment or a renewal may replace them.
-func resolveDotDot(name string) string {
-	for range 255 { // links can form a cycle
-		before, after, found := strings.Cut(name, "/../")
-		if !found {
-			break
-		}
-		dir := filepath.Clean("/" + before)
-		target, err := os.Readlink(dir)
-		switch {
-		case err != nil:
-			name = filepath.Dir(dir) + "/" + after
-		case filepath.IsAbs(target):
-			name = target + "/../" + after
-		default:
-			name = filepath.Dir(dir) + "/" + target + "/../" + after
-		}
-	}
-	return name
-}
-
 // clientCertificate provides a client's current certificate. It is safe for concurrent use.
 type clientCertificate struct {
-	files     Files
+	cert, key location
 	lastValid atomic.Pointer[tls.Certificate]
 }
 
@@ -92,13 +45,14 @@ func (c *clientCertificate) get(request *tls.CertificateRequestInfo) (*tls.Certi
 // reload returns the pair in the files if it is valid, and otherwise the last valid pair.
 func (c *clientCertificate) reload() *tls.Certificate {
 	previous := c.lastValid.Load()
-	for _, name := range c.files.Names() {
+	files := Files{Cert: c.cert.current(), Key: c.key.current()}
+	for _, name := range files.Names() {
 		// Reading a pipe again could block, or consume the input of another program.
 		if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
 			return previous
 		}
 	}
-	config, err := c.files.load()
+	config, err := files.load()
 	if err != nil {
 		return previous
 	}
