@@ -11,7 +11,7 @@ suite("settings", { timeout: 120_000 }, () => {
     for (const [url, message] of [
       [plain.replace("http:", "https:"), /^127\.0\.0\.1:\d+ does not use TLS: its URL must begin with http:/],
       [secure, /^127\.0\.0\.1:\d+ has a certificate from an unknown CA: start Node with NODE_EXTRA_CA_CERTS/],
-      [secure.replace("https:", "http:"), /TLS.*https:/],
+      [secure.replace("https:", "http:"), /^this port speaks TLS: use https:\/\/$/],
       ["http://127.0.0.1:6000", /^127\.0\.0\.1:6000 uses a port that fetch blocks/],
     ]) {
       for (const call of [(holdfast) => holdfast.check("x"), (holdfast) => holdfast.hold("x")]) {
