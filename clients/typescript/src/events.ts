@@ -2,6 +2,7 @@ import { onAbort } from "./abort.js";
 import { nextBackoff } from "./caller.js";
 import { sleep } from "./clock.js";
 import { untilDown, type Failover } from "./failover.js";
+import { startTimeout, turnsToRead } from "./timeout.js";
 import { queryString } from "./url.js";
 
 /** After how many ms without a byte a server counts as unreachable. It sends a heartbeat every 15 s. */
@@ -64,11 +65,11 @@ async function* parts({ body, failover }: EventStream, signal: AbortSignal | und
   let rest = "";
   try {
     for (;;) {
-      const timer = setTimeout(end, maxSilence);
+      const cancelTimeout = startTimeout(maxSilence, end, { turns: turnsToRead });
       const quiet = new AbortController();
       void untilDown(failover, downCheck, quiet.signal).then((down) => down && end());
       const { done, value } = await reader.read().finally(() => {
-        clearTimeout(timer);
+        cancelTimeout();
         quiet.abort();
       });
       if (done) return;

@@ -1,6 +1,7 @@
 import { onAbort, settled } from "./abort.js";
 import { sleep } from "./clock.js";
 import type { Server } from "./server.js";
+import { timesOut } from "./timeout.js";
 
 /** How many ms a server has to accept a new client's connection before the next one is tried too. */
 const connectHeadStart = 500;
@@ -42,8 +43,9 @@ export async function firstReachable(servers: readonly Server[], until?: Promise
   const ending = new AbortController();
   const { signal } = ending;
   const racing = race(servers, (server) => server.accepts(signal), connectHeadStart, signal);
-  const first = until ? Promise.race([racing, until.then(() => undefined)]) : racing;
-  return settled(first, undefined, choiceTimeout).finally(() => ending.abort());
+  const limits = until ? [timesOut(choiceTimeout, signal), until] : [timesOut(choiceTimeout, signal)];
+  const givingUp = Promise.race(limits).then(() => undefined);
+  return settled(Promise.race([racing, givingUp])).finally(() => ending.abort());
 }
 
 /** Returns one of `others` that responds while `suspect` has ignored a ping for at least `patience` ms. */

@@ -1,5 +1,6 @@
 import { onAbort } from "./abort.js";
 import { sleep } from "./clock.js";
+import { timesOut } from "./timeout.js";
 
 /**
  * Waits for one answer with several requests, each of which begins before the one before it ends. A request of the same
@@ -27,7 +28,7 @@ export async function renewRequests<T>(
         request(own.signal).then(resolve, (error: unknown) => {
           if (waiting.delete(own) && waiting.size === 0) reject(error);
         });
-        if (!(await sleep(overlap, ending.signal))) return;
+        if (!(await timesOut(overlap, ending.signal))) return;
         if (waiting.has(own)) {
           for (const request of earlier) {
             waiting.delete(request);
