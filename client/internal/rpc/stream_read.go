@@ -183,7 +183,11 @@ func (s *stream) await(ctx context.Context, call *Call, pending *pendingCall) ([
 	if pending.reads {
 		s.readInline(pending)
 	}
-	if response, ok := pending.receive(ctx); ok {
+	response, ok := pending.receive(ctx)
+	if !ok && call.isRenewal() {
+		response, ok = pending.receiveAfterPause(ctx)
+	}
+	if ok {
 		if response.Status == statusTimeout {
 			if s.received.Load() == pending.received {
 				s.close(errSilent) // fail the other calls now too
@@ -274,14 +278,22 @@ func (s *stream) scheduleExpiry(deadline time.Time) {
 	}
 }
 
-// expireCalls times out the calls whose deadline has passed.
+// expireCalls times out the calls whose deadline has passed. If it runs late, it first lets the
+// reader catch up (see readingTime), and then judges the calls by the time of its first run.
 func (s *stream) expireCalls() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := time.Now()
-	s.nextExpiry = time.Time{}
+	if s.postponed.IsZero() {
+		s.postponed = time.Now()
+		if delay := readingTime(s.nextExpiry); delay > 0 {
+			s.expiry.Reset(delay)
+			return
+		}
+	}
+	cutoff := s.postponed
+	s.nextExpiry, s.postponed = time.Time{}, time.Time{}
 	for id, call := range s.pending {
-		if call.deadline.After(now) {
+		if call.deadline.After(cutoff) {
 			s.scheduleExpiry(call.deadline)
 			continue
 		}
