@@ -37,6 +37,10 @@ func main() {
 			go (&work{name: name}).sendText(words[2], words[3])
 			continue
 		}
+		if verb == "block" {
+			go works[name].block(number(words[2]), milliseconds(words[3]), milliseconds(words[4]))
+			continue
+		}
 		if verb == "lock" || verb == "upgrade" {
 			go works[name].requestInside(locks, verb, keysOf(words[2], words[3:]))
 			continue
@@ -126,6 +130,12 @@ func (w *work) hold(ctx context.Context, locks *client.Client, keys []holdfast.A
 	if errors.Is(held.Err(), client.ErrLost) {
 		w.say("lost")
 	}
+}
+
+// block only sleeps, because a Go program has no event loop that its work could block.
+func (w *work) block(count int, pause, gap time.Duration) {
+	time.Sleep(time.Duration(count) * (pause + gap))
+	w.say("blocked")
 }
 
 // requestInside runs the command "lock" or "upgrade" inside the work of w's hold.

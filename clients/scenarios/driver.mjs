@@ -2,6 +2,7 @@
 // clients/typescript/dist.
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
+import { setImmediate, setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { fenced, Holdfast, HoldfastError } from "../typescript/dist/node.js";
 import { roundTrip } from "./text.mjs";
@@ -85,6 +86,14 @@ async function once(name, key, done, words) {
   }
 }
 
+async function block(name, count, ms, gap) {
+  for (let i = 0; i < count; i++) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+    await (gap > 0 ? setTimeout(gap) : setImmediate());
+  }
+  say(name, "blocked");
+}
+
 async function sendText(name, text, note) {
   try {
     await roundTrip(holdfast, decodeURIComponent(text), decodeURIComponent(note));
@@ -126,6 +135,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   if (verb === "hold") void hold(name, key, words);
   if (verb === "once") void once(name, key, words[0], words.slice(1));
   if (verb === "lock" || verb === "upgrade") void requestInside(name, verb, key, words, work.hold);
+  if (verb === "block") void block(name, ...[key, ...words].map(Number));
   if (verb === "finish") work.finish();
   if (verb === "finish-late") work.finishLate();
   if (verb === "text") void sendText(name, key, words[0]);

@@ -1,5 +1,6 @@
 """The processes that lock keys in a scenario; see run.py."""
 
+import contextlib
 import os
 import queue
 import subprocess
@@ -42,6 +43,8 @@ class Driver:
         return self.said.setdefault(name, queue.Queue())
 
     def write(self, line):
+        status = self.process.poll()
+        assert status is None, f"the driver has exited with status {status}"
         self.process.stdin.write(line + "\n")
 
     def expect(self, name, word):
@@ -55,7 +58,8 @@ class Driver:
     def end(self):
         self.process.kill()
         self.process.wait()
-        self.process.stdin.close()
+        with contextlib.suppress(BrokenPipeError):  # it has exited earlier
+            self.process.stdin.close()
 
 
 class Command(Driver):

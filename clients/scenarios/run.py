@@ -15,6 +15,10 @@ is 10 s, and the wait has no limit.
     NAME give-up    cancels a waiting request or a job; reports NAME gave-up
     NAME check      reports NAME holds, or NAME lost
     NAME unlock     reports NAME unlocked, or NAME lost
+    NAME block N MS GAP_MS
+                    blocks the thread or event loop of NAME's work N times for
+                    MS, by sleeping, and then reports NAME blocked. It yields
+                    for GAP_MS after each time; 0 means one turn of the loop.
     NAME lock KEY [SHARING]
                     waits for KEY inside NAME's work, with the call that does
                     not renew; reports NAME granted, or an error code
@@ -65,6 +69,10 @@ The runner executes the remaining steps itself:
                     must happen before their TTL runs out
     force KEY       force-releases the key
     server pause, resume, restart; client pause, resume, kill; proxy cut
+    client stutter N MS GAP_MS
+                    stops the driver N times for MS with SIGSTOP, and lets it
+                    run for GAP_MS after each time
+    sleep MS        lets MS pass
     server secure   restarts the server with TLS
     server rejected N
                     waits until a busy server has rejected N more requests
@@ -108,6 +116,8 @@ The first line of a scenario may select a setup:
     busy            like http, and the server rejects a fourth waiting request
     balanced N      the driver gets N URLs of a load balancer. A driver whose
                     last argument is `http` has no streams, and skips this.
+    distant SCHEME  the driver gets one http or https URL, at which each
+                    response takes 50 ms. A driver without streams skips this.
     named HOST      the driver, `run` and the runner's own synchronous client
                     reach the proxy by this host name. The scenario runs with
                     and without TLS, each time in a private network.
@@ -293,7 +303,7 @@ def main() -> None:
         print("scenarios with host names are skipped: they need namespaces")
         found = without_setups(found, *PRIVATE)
     if options.driver[-1] == "http":
-        found = without_setups(found, "balanced")
+        found = without_setups(found, "balanced", "distant")
     sys.exit(0 if run_all(options, found) else 1)
 
 

@@ -28,6 +28,7 @@ COMMANDS = {
     "give-up",
     "check",
     "unlock",
+    "block",
     "lock",
     "upgrade",
     "once",
@@ -49,11 +50,15 @@ SETUPS = {
     "disk": DISK,
     "tls": DISK,
     "balanced": ["-N"],
+    "distant": ["-N"],
     "http": ["-N", *ONE_STREAM],
     "busy": [*DISK, *ONE_STREAM, *BUSY],
     "named": ["-N", *ANY_NAME],
     "nodes": ["-N", *ANY_NAME],
 }
+
+# The delay of each response in the `distant` setup, in ms.
+DISTANCE = 50
 
 # The response of a node that is starting.
 STARTING = (
@@ -96,6 +101,8 @@ class Scenario:
             self.balancer = Balancer(self.server.port, int(options[0]))
             self.connections.append(self.balancer)
             env = {"HOLDFAST_SERVER": self.balancer.url}
+        if setup == "distant":
+            env = self.prepare_distance(*options)
         self.driver = Driver(command, self.proxy.url, self.seats, env)
         self.peer = peer
         self.others = {}  # single-owner processes, by owner name
@@ -135,6 +142,18 @@ class Scenario:
             context = ssl.create_default_context(cafile=self.ca)
         url = self.proxy.url.replace("http://127.0.0.1", f"{scheme}://{host}")
         self.locks = Client(url, tls=context)
+        return {**env, "HOLDFAST_SERVER": url}
+
+    def prepare_distance(self, scheme: str) -> dict[str, str]:
+        """Delays all responses, and returns the driver's environment."""
+        env = {}
+        if scheme == "https":
+            env = self.prepare_tls()
+            self.secure()
+        self.balancer = Balancer(self.server.port, 1)
+        self.balancer.slow(DISTANCE)
+        self.connections.append(self.balancer)
+        url = self.balancer.url.replace("http", scheme)
         return {**env, "HOLDFAST_SERVER": url}
 
     def run(self) -> Result:
@@ -344,7 +363,20 @@ class Scenario:
         counter = r'_count{operation="lock_wait",outcome="limit"} (\d+)'
         return sum(map(int, re.findall(counter, metrics)))
 
-    def do_client(self, verb, count=0):
+    def do_sleep(self, ms: str) -> None:
+        time.sleep(int(ms) / 1000)
+
+    def stutter(self, count: str, ms: str, gap: str) -> None:
+        for _ in range(int(count)):
+            self.do_client("pause")
+            self.do_sleep(ms)
+            self.do_client("resume")
+            self.do_sleep(gap)
+
+    def do_client(self, verb, count=0, *durations):
+        if verb == "stutter":
+            self.stutter(count, *durations)
+            return
         if verb == "files":
             limits = int(count), int(count)
             pid = self.driver.process.pid
