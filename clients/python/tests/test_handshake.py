@@ -15,7 +15,7 @@ from holdfast_lock import (
 )
 
 from .harness import BINARY, Proxy, Server, eventually
-from .test_stall import await_renewal
+from .test_stall import await_renewal, service_holding
 
 
 def check(kind, url, tls):
@@ -136,6 +136,14 @@ class HandshakeTest(unittest.TestCase):
             abandoned.settimeout(30)
             while abandoned.recv(1 << 16):  # until the client has closed it
                 pass
+
+    def test_expiry_checks_are_frequent_only_shortly_before_an_expiry(self):
+        proxy = Proxy(self.server.port)
+        held = self.hold(self.url_of(proxy))
+        keeper, lease = service_holding(held).keeper, held._lease
+        self.assertEqual(keeper._notify_expired(), _keeper._MAX_EXPIRY_CHECK)
+        with mock.patch.object(lease, "left", return_value=0.1):
+            self.assertEqual(keeper._notify_expired(), 0.1)
 
     def test_tls_timeout_of_eventlet_counts_as_a_timeout(self):
         sock = mock.Mock()
