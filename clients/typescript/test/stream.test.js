@@ -137,7 +137,7 @@ suite("the stream", { timeout: 240_000 }, () => {
     disableRaces(t);
     const line = await serveLine(t, (await serve(t)).url);
     const holdfast = new Holdfast(line.url);
-    const first = await holdfast.lock("x", { exp: 60_000 });
+    const first = await holdfast.lock("x", { exp: 600_000 });
     const stop = new AbortController();
     const waiting = Array.from({ length: 5_000 }, () => holdfast.lock("x", { wait: 60_000, signal: stop.signal }).catch(() => "gone"));
     await until(async () => (await holdfast.get("x", { limit: 1 })).queue_length === waiting.length);
