@@ -57,8 +57,9 @@ type status struct {
 	Store    string   `json:"store,omitempty"`    // as in --store
 	Warnings []string `json:"warnings,omitempty"` // see status.warnings
 
-	conditions conditions
-	report     *connect.Report // set only if one server is configured, and has listed its problems
+	conditions     conditions
+	report         *connect.Report // set only if one server is configured, and has listed its problems
+	reportTimedOut bool
 
 	single        bool // the server is not a cluster node
 	authenticated bool // the server has accepted the caller's credentials
@@ -100,8 +101,8 @@ func (c *Status) Run() error {
 		go func() { probed <- probeServers(ctx, c.Flags) }()
 		s, notReady := readStatus(ctx, locks)
 		s.Servers = <-probed
-		if s.Servers == nil && s.authenticated {
-			s.report = readReport(ctx, c.Flags, c.Flags.Servers()[0])
+		if s.Servers == nil && (s.authenticated || s.Ready && s.Unauthenticated == "") {
+			s.report, s.reportTimedOut = readReport(ctx, c.Flags, c.Flags.Servers()[0])
 		}
 		s.AuthFilesDiffer = authFilesDiffer(s.Servers)
 		s.Warnings = s.warnings()

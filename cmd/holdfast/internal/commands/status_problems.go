@@ -3,6 +3,7 @@ package commands
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -20,27 +21,38 @@ const maxClockDifference = time.Minute
 var serviceCodes = []problems.Code{problems.NodeUnreachable, problems.NodeDiskFailed, problems.RedisFull}
 
 // readReport returns the problems of a server, or nil if the server does not list them.
-func readReport(ctx context.Context, flags connect.Flags, server string) *connect.Report {
-	var report *connect.Report
+func readReport(ctx context.Context, flags connect.Flags, server string) (report *connect.Report, timedOut bool) {
 	err := withConnectTimeout(ctx, func(ctx context.Context) (err error) {
 		report, err = flags.Problems(ctx, server)
 		return err
 	})
 	if err != nil {
-		return nil // the status then relies on the metrics, and its other requests report any failure
+		// The status then relies on the metrics.
+		return nil, errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errNoConnection)
 	}
-	return report
+	return report, false
 }
 
 // warnings returns the problems that a service can have even while it is ready.
 func (s *status) warnings() []string {
-	return slices.Concat(s.listedWarnings(), s.derivedWarnings(), differences(s.Servers))
+	return slices.Concat(s.listedWarnings(), s.derivedWarnings(), differences(s.Servers), s.timeoutWarnings())
+}
+
+// timeoutWarnings returns a line for each server that would look healthy only because it was too
+// slow to list its problems.
+func (s *status) timeoutWarnings() (warnings []string) {
+	for _, server := range s.eachServer() {
+		if server.Ready && server.reportTimedOut {
+			warnings = append(warnings, cmp.Or(server.Server, "the server")+" did not list its problems in time, so some may be missing here")
+		}
+	}
+	return warnings
 }
 
 // eachServer returns the configured servers. The only server has no name.
 func (s *status) eachServer() []serverStatus {
 	if len(s.Servers) == 0 {
-		return []serverStatus{{Ready: s.Ready, conditions: s.conditions, report: s.report}}
+		return []serverStatus{{Ready: s.Ready, conditions: s.conditions, report: s.report, reportTimedOut: s.reportTimedOut}}
 	}
 	return s.Servers
 }

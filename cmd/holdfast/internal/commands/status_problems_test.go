@@ -17,11 +17,17 @@ type fakeHealth struct {
 	problems   string // the elements of the list, or "1.5" for a server without a list
 	metrics    string
 	clockAhead time.Duration
+	hangs      string // a path that gets no response
+	fails      string // a path that gets a proxy's error page
 }
 
 func (f fakeHealth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Date", time.Now().Add(f.clockAhead).UTC().Format(http.TimeFormat))
 	switch {
+	case r.URL.Path == f.hangs:
+		<-r.Context().Done()
+	case r.URL.Path == f.fails:
+		http.Error(w, "Gateway Timeout", http.StatusGatewayTimeout)
 	case r.URL.Path == "/metrics":
 		w.Header().Set("Content-Type", "text/plain")
 		fmt.Fprintf(w, "holdfast_store_info{store=\"raft\"} 1\n%s\n", f.metrics)
@@ -46,15 +52,17 @@ func TestStatusCombinesTheProblemsOfAllServers(t *testing.T) {
 		servers [3]fakeHealth
 		want    string // a regular expression for all lines; A, B and C stand for the servers
 	}{
-		"healthy":        {[3]fakeHealth{{}, {}, {clockAhead: 20 * time.Second}}, ""},
-		"whole service":  {[3]fakeHealth{{problems: down}, {problems: down}, {}}, "node n3 is unreachable; see node_unreachable in docs/troubleshooting.md"},
-		"some servers":   {[3]fakeHealth{{problems: slow, metrics: "holdfast_store_slow 1"}, {}, {problems: slow}}, "A, C: the store is slow; see store_slow in .*"},
-		"a later code":   {[3]fakeHealth{{}, {problems: `{"code":"new","message":"text","since":1}`}, {}}, "B: text; see new in .*"},
-		"limits":         {[3]fakeHealth{{metrics: "holdfast_max_holds 1e+06"}, {metrics: "holdfast_max_holds 10"}, {}}, ".* MAX_HOLDS: 1000000 on A; 10 on B; no limit on C; see .*"},
-		"clock ahead":    {[3]fakeHealth{{}, {clockAhead: 2 * time.Hour}, {}}, `the clock of B is (1h59m|2h0m)\d+s ahead of the clock of [AC]; see .*`},
-		"clock behind":   {[3]fakeHealth{{}, {}, {clockAhead: -5 * time.Minute}}, `the clock of C is [45]m\d+s behind the clock of [AB]; see .*`},
-		"own clock":      {[3]fakeHealth{{clockAhead: time.Hour}, {clockAhead: time.Hour}, {clockAhead: time.Hour}}, ""},
-		"1.5 and differ": {[3]fakeHealth{{problems: "1.5", metrics: "holdfast_max_holds 10", clockAhead: time.Hour}, {problems: "1.5"}, {}}, ""},
+		"healthy":         {[3]fakeHealth{{}, {}, {clockAhead: 20 * time.Second}}, ""},
+		"whole service":   {[3]fakeHealth{{problems: down}, {problems: down}, {}}, "node n3 is unreachable; see node_unreachable in docs/troubleshooting.md"},
+		"some servers":    {[3]fakeHealth{{problems: slow, metrics: "holdfast_store_slow 1"}, {}, {problems: slow}}, "A, C: the store is slow; see store_slow in .*"},
+		"a later code":    {[3]fakeHealth{{}, {problems: `{"code":"new","message":"text","since":1}`}, {}}, "B: text; see new in .*"},
+		"no metrics":      {[3]fakeHealth{{}, {problems: slow, fails: "/metrics"}, {}}, "B: the store is slow; see store_slow in .*"},
+		"no list in time": {[3]fakeHealth{{}, {hangs: "/problems"}, {}}, "B did not list its problems in time, .*"},
+		"limits":          {[3]fakeHealth{{metrics: "holdfast_max_holds 1e+06"}, {metrics: "holdfast_max_holds 10"}, {}}, ".* MAX_HOLDS: 1000000 on A; 10 on B; no limit on C; see .*"},
+		"clock ahead":     {[3]fakeHealth{{}, {clockAhead: 2 * time.Hour}, {}}, `the clock of B is (1h59m|2h0m)\d+s ahead of the clock of [AC]; see .*`},
+		"clock behind":    {[3]fakeHealth{{}, {}, {clockAhead: -5 * time.Minute}}, `the clock of C is [45]m\d+s behind the clock of [AB]; see .*`},
+		"own clock":       {[3]fakeHealth{{clockAhead: time.Hour}, {clockAhead: time.Hour}, {clockAhead: time.Hour}}, ""},
+		"1.5 and differ":  {[3]fakeHealth{{problems: "1.5", metrics: "holdfast_max_holds 10", clockAhead: time.Hour}, {problems: "1.5"}, {}}, ""},
 		"1.5 and 1.6": {[3]fakeHealth{{problems: "1.5", metrics: oldTrouble}, {problems: slow}, {}}, "B: the store is slow; see store_slow in .*\n" +
 			"the store of A is slow; see docs/troubleshooting.md#locking-is-slow\n" +
 			"A cannot open new connections to other nodes; its log says why\n" +

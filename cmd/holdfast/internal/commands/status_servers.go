@@ -20,8 +20,9 @@ type serverStatus struct {
 	Problem string `json:"problem,omitempty"` // why it is not ready
 	authState
 
-	conditions conditions
-	report     *connect.Report // nil if the server has not listed its problems
+	conditions     conditions
+	report         *connect.Report // nil if the server has not listed its problems
+	reportTimedOut bool
 }
 
 // connectTimeout is how long a server may take to accept a connection, which allows for one lost
@@ -41,12 +42,7 @@ func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 		one := onlyServer(flags, server)
 		states[i].Server = server
 		probes.Go(func() { states[i].Service = one.ServiceName(ctx, server) })
-		probes.Go(func() {
-			states[i].authState, states[i].conditions = readMetrics(ctx, one)
-			if states[i].authenticated {
-				states[i].report = readReport(ctx, one, server)
-			}
-		})
+		probes.Go(func() { states[i].authState, states[i].conditions = readMetrics(ctx, one) })
 		probes.Go(func() {
 			locks, err := one.Client()
 			if err == nil {
@@ -58,6 +54,13 @@ func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
 				states[i].Problem = connect.Message(err)
 			}
 		})
+	}
+	probes.Wait()
+	for i, state := range states {
+		// A ready server may list its problems even though the request for its metrics has failed.
+		if state.authenticated || state.Ready && !state.Unauthenticated {
+			probes.Go(func() { states[i].report, states[i].reportTimedOut = readReport(ctx, flags, state.Server) })
+		}
 	}
 	probes.Wait()
 	recheckAuthFiles(ctx, flags, states)
