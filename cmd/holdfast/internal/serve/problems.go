@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/access/certs"
 	"holdfast/internal/locks/problems"
 	"holdfast/internal/locks/rejections"
 	"holdfast/internal/stores/raftstore"
@@ -19,9 +20,9 @@ const (
 	// nodes, so that the list stays quick while they hang.
 	storeQueryTimeout = 500 * time.Millisecond
 
-	// nodesMaxAge is how long the other nodes' replies are reused. However many clients read the
-	// problems, they then cause little traffic between the nodes.
-	nodesMaxAge = 2 * time.Second
+	// reuseTime is how long the other nodes' replies and the certificates' dates are reused. However
+	// many clients read the problems, they then cause little traffic and file access.
+	reuseTime = 2 * time.Second
 )
 
 // health collects the state from which package problems derives the server's problems. It is safe
@@ -34,9 +35,35 @@ type health struct {
 	expiries   *certExpiries
 	watched    []watchedFiles
 
-	mu        sync.Mutex // guards the following fields
-	nodes     []holdfast.Node
-	nodesRead time.Time
+	nodes        reused[[]holdfast.Node]
+	certificates reused[map[string]certs.Expiry]
+}
+
+// reused is the result of a slow query that concurrent readers share. The zero value is ready to use.
+type reused[T any] struct {
+	mu       sync.Mutex
+	value    T
+	updated  time.Time
+	querying bool
+}
+
+// get returns the value, and first updates it with query if it is older than reuseTime. While one
+// reader runs the query, the others get the previous value. If they waited, they would occupy the few
+// connections that a server at its connection limit keeps for renewals.
+func (r *reused[T]) get(query func() T) T {
+	r.mu.Lock()
+	if r.querying || time.Since(r.updated) <= reuseTime {
+		defer r.mu.Unlock()
+		return r.value
+	}
+	r.querying = true
+	r.mu.Unlock()
+
+	value := query()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.value, r.updated, r.querying = value, time.Now(), false
+	return value
 }
 
 // state returns the server's current state. It omits what it cannot find out while the store is down.
@@ -78,17 +105,16 @@ func (h *health) addCluster(s *problems.State, node *raftstore.Store) {
 		s.Unreachable = append(s.Unreachable, voter.Node)
 	}
 
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if time.Since(h.nodesRead) > nodesMaxAge {
+	s.Nodes = h.nodes.get(func() []holdfast.Node {
 		// Other readers share the result, so the query does not use this reader's context.
 		ctx, cancel := context.WithTimeout(context.Background(), storeQueryTimeout)
 		defer cancel()
-		if cluster, err := node.Cluster(ctx); err == nil {
-			h.nodes, h.nodesRead = cluster.Nodes, time.Now()
+		cluster, err := node.Cluster(ctx)
+		if err != nil {
+			return nil
 		}
-	}
-	s.Nodes = h.nodes
+		return cluster.Nodes
+	})
 }
 
 func (h *health) addFiles(s *problems.State) {
@@ -98,7 +124,7 @@ func (h *health) addFiles(s *problems.State) {
 		}
 		s.StaleMounts = append(s.StaleMounts, files.Stale()...)
 	}
-	expiries := h.expiries.read()
+	expiries := h.certificates.get(h.expiries.read)
 	for _, file := range slices.Sorted(maps.Keys(expiries)) {
 		s.Certificates = append(s.Certificates, problems.Certificate{File: file, Renewal: expiries[file].Renewal, Expiry: expiries[file].At})
 	}

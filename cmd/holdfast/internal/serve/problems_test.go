@@ -61,6 +61,31 @@ func TestProblemsAreListedWhileTheStoreIsDown(t *testing.T) {
 	})
 }
 
+func TestReadersOfTheProblemsDoNotQueueBehindASlowQuery(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var queries reused[int]
+		count := 0
+		query := func() int {
+			time.Sleep(storeQueryTimeout)
+			count++
+			return count
+		}
+		queries.get(query)
+		time.Sleep(reuseTime + time.Second)
+		go queries.get(query)
+		time.Sleep(time.Millisecond)
+
+		began := time.Now()
+		if got, took := queries.get(query), time.Since(began); got != 1 || took != 0 {
+			t.Errorf("during the second query: got result %d after %v, want result 1 immediately", got, took)
+		}
+		time.Sleep(storeQueryTimeout)
+		if got := queries.get(query); got != 2 {
+			t.Errorf("after the second query: got result %d, want result 2", got)
+		}
+	})
+}
+
 func TestEveryFailedReloadIsAProblemUntilItIsFixed(t *testing.T) {
 	authority, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {
