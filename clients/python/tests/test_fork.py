@@ -185,6 +185,23 @@ print(query.get(timeout=30).key, flush=True)
 """
         self.assert_prints(program, "queried\nqueried\n")
 
+    def test_error_ends_a_child_that_the_leader_has_forked(self):
+        program = """
+import os, signal, sys
+from holdfast_lock import Client, Lost
+def work(held):
+    if os.fork() == 0:
+        signal.alarm(30)
+        held.check()
+    os.wait()
+    sys.exit()
+try:
+    Client(sys.argv[1]).lead("forking", work, exp=600)
+except Lost:
+    print("the child has ended")
+"""
+        self.assert_prints(program, "the child has ended\n")
+
     def test_child_that_unwinds_its_tasks_leaves_the_parent_alone(self):
         program = """
 import asyncio, os, sys
