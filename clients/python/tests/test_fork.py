@@ -202,6 +202,25 @@ except Lost:
 """
         self.assert_prints(program, "the child has ended\n")
 
+    @needs("gevent")
+    def test_event_loop_of_a_child_watches_no_closed_socket(self):
+        program = """
+from gevent import monkey
+monkey.patch_all()
+import gevent, multiprocessing, sys
+from holdfast_lock import Client
+def run_worker():
+    context = multiprocessing.get_context("fork")
+    worker = context.Process(target=gevent.sleep, args=[0.1])
+    worker.start()
+    worker.join()
+    return worker.exitcode
+with Client(sys.argv[1]).hold("polled", exp=600):
+    gevent.sleep(0.05)  # the keeper starts to wait on its sockets
+    print(gevent.spawn(run_worker).get())
+"""
+        self.assert_prints(program, "0\n")
+
     def test_child_that_unwinds_its_tasks_leaves_the_parent_alone(self):
         program = """
 import asyncio, os, sys
