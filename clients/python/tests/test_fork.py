@@ -203,6 +203,33 @@ except Lost:
         self.assert_prints(program, "the child has ended\n")
 
     @needs("gevent")
+    def test_copied_main_greenlet_does_not_end_a_worker(self):
+        program = """
+from gevent import monkey
+monkey.patch_all()
+import gevent, multiprocessing, sys
+from holdfast_lock import Client
+locks = Client(sys.argv[1])
+def run_worker():
+    context = multiprocessing.get_context("fork")
+    worker = context.Process(target=gevent.sleep, args=[0.5])
+    worker.start()
+    worker.join()
+    print(worker.exitcode, flush=True)
+def run_worker_and_unlock(grant):
+    while not locks.get("report").waiters:
+        gevent.sleep(0.01)
+    run_worker()
+    locks.unlock(grant)
+gevent.spawn(run_worker_and_unlock, locks.lock("report", exp=600))
+with locks.hold("report", exp=600) as held:
+    job = gevent.spawn(run_worker)
+    while not job.dead and not held.lost.wait(0.05):
+        pass
+"""
+        self.assert_prints(program, "0\n0\n")
+
+    @needs("gevent")
     def test_event_loop_of_a_child_watches_no_closed_socket(self):
         program = """
 from gevent import monkey
