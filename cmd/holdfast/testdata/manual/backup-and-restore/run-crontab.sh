@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Run the crontab's command, with a schedule for which a run is always due.
 sed -e 's/^0 3 \* \* \* //' -e "s/'0 3 \* \* \* UTC'/'@hourly UTC'/" -e 's|/mnt/backups/|scheduled-|' crontab >scheduled.sh
 sh -e scheduled.sh
