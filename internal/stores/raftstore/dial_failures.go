@@ -72,6 +72,10 @@ func (s *Store) probeLeaderDials() {
 			failures = 0
 			// This node is the leader, so it has no leader to connect to. A leader learns of
 			// failing connections from its requests to the voters; see recordDialFailures.
+			if s.dialFailure.reason.Load() != nil {
+				// An idle leader sends no such requests, and would report the failure forever.
+				_ = replicatedLog{s}.Verify(s.ctx)
+			}
 			continue
 		}
 		var err error

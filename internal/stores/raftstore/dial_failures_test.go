@@ -61,6 +61,7 @@ func TestLeaderServesWhileNodesRefuseNewConnections(t *testing.T) {
 		t.Errorf("the leader: %v, refused: %v", err, leader.RaftStats().Refused)
 	}
 	refuse(false)
+	eventually(t, func() bool { return !leader.RaftStats().Refused }) // although the cluster is idle
 	for _, n := range nodes {
 		eventually(t, func() bool {
 			_, err := n.Check(t.Context(), []string{"x"})

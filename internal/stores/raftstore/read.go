@@ -141,7 +141,11 @@ func (s *Store) confirmLeadership() error {
 	}
 	others, round := s.startTermRound()
 	if !s.confirmations.byEntry {
-		if err := s.awaitTerms(others, round, term); err != errNotConfirmed {
+		err := s.awaitTerms(others, round, term)
+		if err == nil {
+			s.recordDialFailures(false, others) // this node may have seen failures as a follower
+		}
+		if err != errNotConfirmed {
 			return err
 		}
 	}
