@@ -15,7 +15,7 @@ export const turnsToRead = 1;
 export const turnsToConnect = 5;
 
 export interface TimeoutOptions {
-  /** The timeout does not expire before the event loop has read its sockets this many times. */
+  /** The timeout does not expire before the event loop has read its sockets this many times. With 0, it is a plain timer. */
   turns?: number;
   /** The timeout does not keep Node running. */
   unref?: boolean;
@@ -24,7 +24,7 @@ export interface TimeoutOptions {
 /** Calls `expire` after `ms`, but not before the I/O that it limits has had its turns. Returns a function that cancels the timeout. */
 export function startTimeout(ms: number, expire: () => void, { turns = turnsToConnect, unref = false }: TimeoutOptions = {}): () => void {
   const began = performance.now();
-  const last = Math.min(readingTime, ms / 2);
+  const last = turns === 0 ? ms : Math.min(readingTime, ms / 2);
   const step = (ms - last) / turns;
   const minStep = Math.min(readingTime, step / 2); // the steps that catch up after a pause still allow a round trip
   let timer: unknown;

@@ -9,7 +9,7 @@ import { renewRequests } from "../dist/renew.js";
 import { startTimeout } from "../dist/timeout.js";
 import { disableRaces, startRelay } from "./relay.js";
 import { serve } from "./server.js";
-import { useVirtualTime } from "./virtual.js";
+import { respond, useVirtualTime } from "./virtual.js";
 
 const skip = !process.getBuiltinModule && "this version of Node has no getBuiltinModule";
 
@@ -42,7 +42,7 @@ async function newOwner(t, url, via = url) {
   const caller = new Caller([new URL(via)], { headers: {}, streams: true, direct: () => true, timeout: 0 });
   t.after(caller.connections.onBroken(() => {})); // marks the client as an owner
   const call = { method: "POST", path: "extend", field: "tokens", streams: true, body: () => ({ uid, tokens, exp: 600_000 }) };
-  return async (answerTimeout) => (await caller.call({ ...call, answerTimeout })).body.tokens.map(({ key }) => key);
+  return async (answerTimeout, late) => (await caller.call({ ...call, answerTimeout, late })).body.tokens.map(({ key }) => key);
 }
 
 suite("after a pause, an owner", { timeout: 120_000, skip }, () => {
@@ -128,6 +128,46 @@ suite("while the event loop is blocked", { timeout: 120_000, skip }, () => {
       return signals[0].aborted ? "closed" : "open";
     };
     assert.equal(await blockDuring(renewRequests(request, { interval: 40, overlap: 20 }), 50), "open");
+  });
+});
+
+suite("with blocking steps of 1 s, a lock", { timeout: 120_000, skip }, () => {
+  const step = 1_000;
+
+  for (const [name, delays] of [
+    ["leaves a silent server in time", { "127.0.0.1": undefined, "127.0.0.2": step }],
+    ["counts a renewal that is read after its timeout", { "127.0.0.1": 4 * step }],
+  ]) {
+    test(name, async (t) => {
+      useVirtualTime(t);
+      const body = () => Response.json({ uid: "worker", tokens: [{ key: "report", version: 1 }] });
+      const fetch = async (url, init) => (url.pathname === "/extend" ? respond(init, delays[url.hostname], body) : body());
+      const urls = Object.keys(delays).map((host) => `http://${host}:3000`);
+      const hold = await new Holdfast(urls, { fetch }).hold("report", { exp: 10_000 });
+      for (let turn = 0; turn < 30; turn++) {
+        await nextTurn();
+        t.mock.timers.tick(step);
+      }
+      assert.equal(hold.over, undefined);
+    });
+  }
+
+  test("gives up on a silent stream in the turn of its timeout, and still reads the response", async (t) => {
+    disableRaces(t);
+    const { url } = await serve(t);
+    const relay = await startRelay(t, url);
+    const renew = await newOwner(t, url, relay.url);
+    await renew(60_000);
+    const [stream] = relay.streams();
+    stream.stall();
+    let renewing;
+    const renewed = new Promise((late) => (renewing = renew(step / 2, late).catch(({ code }) => code)));
+    await nextTurn();
+    const laterTimer = new Promise((resolve) => setTimeout(resolve, step / 2, "still waiting"));
+    block(step);
+    assert.equal(await Promise.race([renewing, laterTimer]), "unavailable");
+    stream.resume();
+    assert.equal((await renewed)[0].key, "report");
   });
 });
 
