@@ -87,6 +87,7 @@ async function once(name, key, done, words) {
 }
 
 async function block(name, count, ms, gap) {
+  await setImmediate(); // otherwise the second step follows the first before any timer has run
   for (let i = 0; i < count; i++) {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
     await (gap > 0 ? setTimeout(gap) : setImmediate());
