@@ -26,7 +26,7 @@ type testServer struct {
 	address string                          // unchanged by a restart
 	wrap    func(http.Handler) http.Handler // can intercept requests
 	down    func()
-	state   atomic.Pointer[problems.State] // nil while the server has no problems
+	state   *atomic.Pointer[problems.State] // holds nil while the server has no problems
 }
 
 // refuse writes a canned response instead of the server's.
@@ -38,7 +38,7 @@ func refuse(w http.ResponseWriter, status int, answer string) {
 // serve starts a server that stops when the test ends. If wrap is given, it wraps the handler.
 func serve(t testing.TB, wrap ...func(http.Handler) http.Handler) *testServer {
 	t.Helper()
-	s := &testServer{t: t, store: memory.New(), wrap: func(h http.Handler) http.Handler { return h }}
+	s := &testServer{t: t, store: memory.New(), state: new(atomic.Pointer[problems.State]), wrap: func(h http.Handler) http.Handler { return h }}
 	for _, w := range wrap {
 		s.wrap = w
 	}
