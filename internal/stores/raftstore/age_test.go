@@ -11,6 +11,7 @@ import (
 func TestAgeOfHoldSurvivesRestart(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
+	requested := time.Now()
 	if _, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("k"), Exp: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
@@ -20,6 +21,7 @@ func TestAgeOfHoldSurvivesRestart(t *testing.T) {
 	}
 	time.Sleep(300 * time.Millisecond)
 	s.Close()
+	closed := time.Now()
 	s = open(t, dir)
 	opened := time.Now()
 	lock, err := s.Get(t.Context(), "k")
@@ -27,7 +29,7 @@ func TestAgeOfHoldSurvivesRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := lock.Holders[0] // its times are in ms
-	if maxAge, minAge := time.Since(granted)+50*time.Millisecond, opened.Sub(granted)-2*time.Millisecond; h.SinceGrant() < minAge || h.SinceGrant() > maxAge || h.Held > time.Since(opened)+time.Second {
+	if maxAge, minAge := time.Since(requested)+50*time.Millisecond, opened.Sub(granted)-2*time.Millisecond; h.SinceGrant() < minAge || h.SinceGrant() > maxAge || h.Held > time.Since(closed)+time.Millisecond {
 		t.Errorf("got an age of %v, and held for %v, want an age from %v to %v", h.SinceGrant(), h.Held, minAge, maxAge)
 	}
 	if _, err := s.Force(t.Context(), holdfast.ForceRequest{Key: "k"}); err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestStatusGivesUpEarlyOnlyWithoutAConnection(t *testing.T) {
-	const slow = 2 * connectTimeout
+	slow := 2 * connectTimeout
 	for name, test := range map[string]struct {
 		lookup, connect, response time.Duration
 		want                      error

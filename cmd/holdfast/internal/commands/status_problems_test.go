@@ -42,6 +42,8 @@ func (f fakeHealth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestStatusCombinesTheProblemsOfAllServers(t *testing.T) {
+	defer func(previous time.Duration) { connectTimeout = previous }(connectTimeout)
+	connectTimeout = time.Minute // a stall of the machine must not make a server unreachable
 	const (
 		down       = `{"code":"node_unreachable","message":"node n3 is unreachable"}`
 		slow       = `{"code":"store_slow","message":"the store is slow"}`

@@ -27,7 +27,7 @@ type serverStatus struct {
 
 // connectTimeout is how long a server may take to accept a connection, which allows for one lost
 // packet. The client's own, longer timeouts apply to the DNS lookup and to the response.
-const connectTimeout = 2 * time.Second
+var connectTimeout = 2 * time.Second // tests change it
 
 // probeServers queries each server in flags, concurrently. It returns nil if only one server is
 // configured.
@@ -78,6 +78,7 @@ var errNoConnection = errors.New(messages.NoResponse(nil, "it", "the connection 
 // withConnectTimeout runs call, and cancels it if it tries to connect for connectTimeout without
 // success.
 func withConnectTimeout(ctx context.Context, call func(context.Context) error) error {
+	timeout := connectTimeout // the dial can outlive this call
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var connected atomic.Bool
@@ -87,7 +88,7 @@ func withConnectTimeout(ctx context.Context, call func(context.Context) error) e
 		}
 	}
 	err := call(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		ConnectStart: func(_, _ string) { time.AfterFunc(connectTimeout, giveUp) },
+		ConnectStart: func(_, _ string) { time.AfterFunc(timeout, giveUp) },
 		ConnectDone: func(_, _ string, err error) {
 			if err == nil {
 				connected.Store(true)
