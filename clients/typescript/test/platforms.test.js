@@ -37,11 +37,11 @@ suite("platforms", { timeout: 2 * patience }, () => {
   after(() => rmSync(program, { recursive: true, force: true }));
 
   /** Runs a command in the directory of the programs, and returns what it prints. */
-  async function run(command, args, env = {}) {
+  async function run(command, args, env = {}, timeout = 60_000) {
     const child = spawn(command, args, { cwd: program, env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
     const output = { stdout: "", stderr: "" };
     for (const name of ["stdout", "stderr"]) child[name].setEncoding("utf8").on("data", (text) => (output[name] += text));
-    const timer = setTimeout(() => child.kill("SIGKILL"), 60_000);
+    const timer = setTimeout(() => child.kill("SIGKILL"), timeout);
     const [status] = await once(child, "close");
     clearTimeout(timer);
     assert.equal(status, 0, `${command} ${args.join(" ")}: ${output.stdout}${output.stderr}`);
@@ -100,7 +100,7 @@ suite("platforms", { timeout: 2 * patience }, () => {
       const commands = steps.join("\n").replaceAll("/path/to/clone", "../clone").replace("VERSION", "*");
       // A production build omits development dependencies, such as the compiler, by default.
       const env = { NODE_ENV: "production", PATH: [node, join(modules, ".bin"), process.env.PATH].join(delimiter) };
-      await run("sh", ["-ec", `cd "$0"\n${commands}`, app], env);
+      await run("sh", ["-ec", `cd "$0"\n${commands}`, app], env, patience); // it downloads and compiles
       rmSync(clone, { recursive: true });
       assert.ok(existsSync(join(app, "node_modules/holdfast-client")), "the package is not installed in the project");
       assert.equal(await run(process.execPath, [join(app, "program.cjs"), (await serve(t)).url]), "false\n");
