@@ -56,7 +56,7 @@ def enter(held):
 
 def work(held):
     enter(held)
-    while not told("leave") and not held.lost.wait(0.02):
+    while not held.lost.wait(0.02) and not told("leave"):
         pass
 
 

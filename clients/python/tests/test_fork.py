@@ -150,7 +150,7 @@ with Client(sys.argv[1]).hold("unhooked", exp=600) as held:
         self.assert_prints(program, "True True\nFalse\n")
 
     @needs("gevent")
-    def test_fork_wakes_a_greenlet_that_waits_for_the_loss(self):
+    def test_only_a_new_greenlet_sees_the_loss_in_a_child(self):
         program = """
 from gevent import monkey
 monkey.patch_all()
@@ -160,13 +160,13 @@ with Client(sys.argv[1]).hold("watched", exp=600) as held:
     watcher = gevent.spawn(held.lost.wait)
     gevent.sleep(0)
     if os.fork() == 0:
-        watcher.join(30)
-        print(watcher.value, flush=True)
+        watcher.join(0.3)
+        print(watcher.value, gevent.spawn(held.lost.wait).get(), flush=True)
         os._exit(0)
     os.waitpid(-1, 0)
     print(watcher.value)
 """
-        self.assert_prints(program, "True\nNone\n")
+        self.assert_prints(program, "None True\nNone\n")
 
     @needs("gevent")
     def test_copied_query_succeeds_in_both_processes(self):

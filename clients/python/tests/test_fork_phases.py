@@ -137,7 +137,9 @@ class ForkPhasesTest(TestCase):
         expected = Counter({"child forked": CHILDREN})
         # Only greenlets, and the tasks of a resumed loop, run in a child.
         is_copied = runtime in ("gevent", "resumed")
-        if is_copied and method != "lead":
+        # A greenlet pauses in its request, or when it looks at `held.lost`.
+        is_paused = runtime == "gevent" and phase != "releasing"
+        if is_copied and method != "lead" and not is_paused:
             expected["child lost"] = CHILDREN
             program.await_event("child lost", CHILDREN)
         program.gate.set()
