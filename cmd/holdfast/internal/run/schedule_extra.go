@@ -30,7 +30,7 @@ const (
 // extraStartAdvice follows the message that a run is already done. Its --uid-prefix needs a shell:
 // systemd would drop the value, and the job would no longer start.
 const extraStartAdvice = "; this machine has started that run before, so --schedule seems to lack some of the scheduler's times; " +
-	"make it match on every machine, or these starts are always skipped " +
+	"only if each start should run the job, make it match on every machine; for a retry or a start by hand, keep --schedule " +
 	`(if a crontab line repeats a start on purpose, add --uid-prefix "$HOLDFAST_UID_PREFIX$$-")`
 
 // isExtraStart reports whether this start is off schedule, and this machine is known to have done

@@ -16,13 +16,14 @@ import (
 	"holdfast/internal/locks/jobs"
 )
 
-// scheduleLookupTimeout limits the lookups of warnIfScheduleIsMissing, which delay the command. A
-// server with the Redis backend takes 1.5 seconds to confirm that a job has become late.
+// scheduleLookupTimeout limits the lookups of warnIfScheduleIsMissing. A server with the Redis
+// backend takes 1.5 seconds to confirm that a job has become late.
 const scheduleLookupTimeout = 2 * time.Second
 
 // warnIfScheduleIsMissing prints a warning, even with --quiet, if a run without --schedule has
 // locked the key of a scheduled job's run. It contacts the server only if a key ends in a scheduled
-// time, and prints nothing if the lookup fails.
+// time, and prints nothing if the lookup fails. It leaves the result of a slow lookup to
+// printLateWarning.
 func (c *Command) warnIfScheduleIsMissing(ctx context.Context, locks *client.Client, held *client.Held) {
 	i := slices.IndexFunc(c.Key, func(key string) bool {
 		_, isRun := jobs.ScheduledTime(key)
@@ -31,20 +32,48 @@ func (c *Command) warnIfScheduleIsMissing(ctx context.Context, locks *client.Cli
 	if c.scheduled != nil || i < 0 {
 		return
 	}
-	key, name := c.Key[i], jobs.Name(c.Key[i])
-	// If an outage starts now, the lock must outlast the lookup, or the command would not start, even
-	// with --keep-going.
-	ctx, cancel := context.WithTimeout(ctx, min(scheduleLookupTimeout, held.Left()/4))
-	defer cancel()
-	if !usesSchedule(ctx, locks, name) {
-		return
+	warning := make(chan string, 1)
+	go func() { warning <- c.missingScheduleWarning(ctx, locks, c.Key[i]) }()
+	// If an outage starts now, the command has only the rest of the TTL to finish, so the lookup may
+	// use very little of it.
+	select {
+	case text := <-warning:
+		printWarning(text)
+	case <-time.After(held.Left() / 100):
+		c.lateWarning = warning
 	}
-	effect := "its success does not count for the job"
+}
+
+// printLateWarning waits for a lookup that warnIfScheduleIsMissing has left running, and prints its
+// warning, if any.
+func (c *Command) printLateWarning() {
+	if c.lateWarning != nil {
+		printWarning(<-c.lateWarning)
+	}
+}
+
+func printWarning(line string) {
+	if line != "" {
+		fmt.Fprint(os.Stderr, line)
+	}
+}
+
+// missingScheduleWarning returns the line to print if key belongs to a scheduled job, or else "".
+func (c *Command) missingScheduleWarning(ctx context.Context, locks *client.Client, key string) string {
+	ctx, cancel := context.WithTimeout(ctx, scheduleLookupTimeout)
+	defer cancel()
+	name := jobs.Name(key)
+	if !usesSchedule(ctx, locks, name) {
+		return ""
+	}
+	// The command runs despite the warning, so the advice must not make the reader run it again.
+	effect := `its success does not count for the job; if it succeeds, record that with the job's usual flags, ` +
+		`this key, and "true" as the command`
 	if c.Done > 0 {
 		effect = "its success can end the job's monitoring until the next success with --schedule"
 	}
-	fmt.Fprintf(os.Stderr, "holdfast: %q is a scheduled job, but --schedule is missing, so this run can overlap the job's other runs, and %s; "+
-		"for a rerun, use the job's usual command with -k %s\n", name, effect, output.ShellWord(key))
+	return fmt.Sprintf("holdfast: %q is a scheduled job, but --schedule is missing, so this run can overlap the job's other runs, and %s; "+
+		"only if this run fails, use the job's usual command with -k %s\n", name, effect, output.ShellWord(key))
 }
 
 // usesSchedule reports whether the server knows that the named job runs with --schedule.

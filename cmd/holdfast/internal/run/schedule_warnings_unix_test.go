@@ -28,6 +28,7 @@ import (
 type faultyReports struct {
 	storeapi.Store
 	fault          func(context.Context) error // if set, it provides the result of every report
+	delay          time.Duration               // of the job list
 	partial, stale bool
 	requests       atomic.Int32
 }
@@ -48,6 +49,7 @@ func (s *faultyReports) Jobs(ctx context.Context, req holdfast.JobsRequest, visi
 	if s.fault != nil {
 		return holdfast.Jobs{}, s.fault(ctx)
 	}
+	time.Sleep(s.delay)
 	summary, err := s.Store.Jobs(ctx, req, visible)
 	summary.Partial, summary.Stale = s.partial, s.stale
 	return summary, err
@@ -157,8 +159,11 @@ func TestReportOfASecondStartKeepsTheChosenExitStatus(t *testing.T) {
 		time.Sleep(time.Hour)
 		m := machineOn(t, server, "a", "report")
 		m.ConflictExitCode = 0
-		if message := m.skip(0); !strings.Contains(message, "on every machine") {
-			t.Errorf("got the message %q, want it to say what to change", message)
+		message := m.skip(0)
+		for _, want := range []string{"on every machine", "only if each start should run the job", "keep --schedule"} {
+			if !strings.Contains(message, want) {
+				t.Errorf("got the message %q, want it to contain %q", message, want)
+			}
 		}
 	})
 }
@@ -189,6 +194,7 @@ func TestRerunWithoutScheduleGetsAWarning(t *testing.T) {
 		want     string
 	}{
 		"a plain lock":                  {before: scheduled(succeed), key: key, want: "does not count"},
+		"advice after a plain lock":     {before: scheduled(fail), key: key, want: `and "true" as the command`},
 		"--done":                        {before: scheduled(succeed), key: key, done: time.Hour, want: "end the job's monitoring"},
 		"a job that has only failed":    {before: scheduled(fail), key: key, want: "can overlap"},
 		"an expected job":               {before: scheduled(succeed), expected: true, key: key, done: time.Hour, want: "can overlap"},
@@ -242,9 +248,27 @@ func TestScheduleLookupDoesNotOutlastAShortTTL(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer m.unlock(held)
-		// During an outage, renewals fail too, and a lock that has expired prevents the start.
-		if took := time.Since(began); took > m.Exp/3 {
-			t.Errorf("the start took %v, want at most a third of the TTL of %v", took, m.Exp)
+		// During an outage, renewals fail too, and the command has only the rest of the TTL to finish.
+		if took := time.Since(began); took > m.Exp/100 {
+			t.Errorf("the start took %v, want at most a hundredth of the TTL of %v", took, m.Exp)
+		}
+	})
+}
+
+func TestSlowScheduleLookupWarnsAfterTheCommand(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server := holdfasttest.Start(t)
+		machineOn(t, server, "a", "report").runScheduled(succeed)
+		m := newMachine(t, server, "")
+		m.Key, m.Done, m.Exp = []string{"report/1999-12-31T00:00Z"}, 0, shortestExp
+		m.owner, m.locks = m.newOwner(), (&faultyReports{delay: time.Second}).client(t, server)
+		held, err := m.await(t.Context(), func() {}, m.locks, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.unlock(held)
+		if got := stderrOf(t, m.printLateWarning); !strings.Contains(got, "--schedule is missing") {
+			t.Errorf("got the output %q, want the warning about --schedule", got)
 		}
 	})
 }
