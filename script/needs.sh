@@ -42,6 +42,7 @@ look() {
 	need flake8 command -v flake8
 	need "python3-pip python3-setuptools python3-wheel" /usr/bin/python3 -c 'import setuptools, pip, wheel' # installing the Python client
 	need python3-gevent /usr/bin/python3 -c 'import gevent' # frameworks that the Python client is tested with
+	need python3-eventlet /usr/bin/python3 -c 'import eventlet'
 	need python3-uvloop /usr/bin/python3 -c 'import uvloop'
 	need python3-celery /usr/bin/python3 -c 'import celery'
 	need python3-django /usr/bin/python3 -c 'import django'

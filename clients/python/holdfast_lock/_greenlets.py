@@ -131,9 +131,14 @@ def _remember_fork() -> None:
     if gevent:
         _started.clear()
         gevent.Greenlet.add_spawn_callback(_remember_start)
-    if eventlet:
-        # Eventlet has no hook for new greenlets. Its threads are plain
-        # greenlets, as is its hub, which must never pause.
+
+
+def find_eventlet_copies() -> None:
+    """Records the eventlet greenlets that a fork has just copied. Eventlet has
+    no hook for new greenlets, so this scans the heap, which is slow."""
+    if _forker is not None and "eventlet" in sys.modules:
+        # Eventlet's threads are plain greenlets, as is its hub, which must
+        # never pause.
         kind = sys.modules["greenlet"].greenlet
         found = [o for o in gc.get_objects() if issubclass(type(o), kind)]
         _eventlet_copies.update(

@@ -126,7 +126,7 @@ if SHAPE in ("watcher", "unstarted", "joined"):
         fork()
         if SHAPE == "joined":
             stop.set()
-            watcher.join()
+            (watcher.join if LIBRARY == "gevent" else watcher.wait)()
 elif SHAPE == "waiter":
     with locks.hold(KEY, exp=600) as held:
         watched.append(held)

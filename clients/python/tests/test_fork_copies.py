@@ -12,11 +12,13 @@ from .harness import SOURCE, TestCase, needs
 @unittest.skipUnless(hasattr(os, "fork"), "this system cannot fork")
 @needs("gevent")
 class CopiedGreenletTest(TestCase):
+    library = "gevent"
+
     def run_program(self, shape, watch, fork):
         """Returns the lines that copies.py prints."""
         result = subprocess.run(
             [sys.executable, "-W", "ignore", SOURCE / "tests/copies.py"]
-            + ["gevent", shape, watch, fork, self.server.url],
+            + [self.library, shape, watch, fork, self.server.url],
             env={**os.environ, "PYTHONPATH": SOURCE},
             capture_output=True,
             text=True,
@@ -45,3 +47,29 @@ class CopiedGreenletTest(TestCase):
 
     def test_copy_releases_a_lock_of_its_own(self):
         self.assertEqual(self.run_program("nested", "is_set", "fork"), ["0"])
+
+
+@needs("eventlet")
+class CopiedEventletTest(CopiedGreenletTest):
+    library = "eventlet"
+
+    def test_fork_without_a_lock_does_not_scan_the_heap(self):
+        program = """
+import eventlet, os, sys
+from holdfast_lock import Client
+with Client(sys.argv[1]).hold("before-the-fork", exp=600):
+    pass
+events = set()
+sys.addaudithook(lambda event, _: events.add(event))
+if os.fork() == 0:
+    print("gc.get_objects" in events, flush=True)
+    os._exit(0)
+os.wait()
+"""
+        output = subprocess.check_output(
+            [sys.executable, "-W", "ignore", "-c", program, self.server.url],
+            env={**os.environ, "PYTHONPATH": SOURCE},
+            text=True,
+            timeout=90,
+        )
+        self.assertEqual(output, "False\n")
