@@ -3,7 +3,7 @@ import type { Answer, Call } from "./call.js";
 import { nextBackoff, type Caller } from "./caller.js";
 import { sleep } from "./clock.js";
 import { HoldfastError } from "./error.js";
-import { withTimeout } from "./timeout.js";
+import { turnsToFailOver, withTimeout } from "./timeout.js";
 import type { CallOptions, Extension, Token } from "./types.js";
 
 /** The maximum number of endings that are kept while no server answers: the latest ones. */
@@ -139,7 +139,7 @@ export class Endings {
 
   /** Unlocks a hold that the program does not have. If that fails, the hold ends when its exp has passed. */
   async release(held: Held): Promise<void> {
-    await withTimeout(releaseTimeout, (signal) => this.unlock(held, { signal }, releaseAnswerTimeout)).catch(() => {});
+    await withTimeout(releaseTimeout, (signal) => this.unlock(held, { signal }, releaseAnswerTimeout), turnsToFailOver).catch(() => {});
   }
 
   /** Unlocks all that an owner holds. A proxy may deliver its lock request late, hence several attempts. */

@@ -1,6 +1,7 @@
 // After a pause, Node runs timers before it reads sockets. That order must cost no response and no connection.
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
+import { clearInterval, setInterval } from "node:timers";
 import { Holdfast } from "holdfast-client";
 import { Caller } from "../dist/caller.js";
 import { firstReachable } from "../dist/failover.js";
@@ -104,6 +105,21 @@ suite("while the event loop is blocked", { timeout: 120_000, skip }, () => {
     assert.equal(await holdfast.check("report"), false);
   });
 
+  test("the unlock at the end of withLock leaves a silent server", async () => {
+    let unlockedAt;
+    const fetch = async ({ hostname, pathname }, init) => {
+      if (pathname === "/lock") return Response.json({ uid: "worker", tokens: [{ key: "report", version: 1 }] });
+      if (hostname === "127.0.0.1") return respond(init, undefined);
+      await afterTurns(2);
+      init.signal.throwIfAborted();
+      unlockedAt = hostname;
+      return Response.json({ unlocked: ["report"] });
+    };
+    const holdfast = new Holdfast(["http://127.0.0.1:3000", "http://127.0.0.2:3000"], { fetch });
+    await blockDuring(holdfast.withLock("report", { exp: 600_000, wait: 0 }, () => {}), 850);
+    assert.equal(unlockedAt, "127.0.0.2");
+  });
+
   test("a race can be won", async () => {
     const handshake = (_, signal) => afterTurns(4).then(() => !signal.aborted);
     const racer = new Racer();
@@ -187,4 +203,19 @@ suite("a timeout", () => {
       assert.equal(took, expected);
     });
   }
+});
+
+test("withLock gives up its unlock although fake timers no longer advance", { timeout: 30_000 }, async (t) => {
+  const keepAlive = setInterval(() => {}, 1_000);
+  t.after(() => clearInterval(keepAlive));
+  const fetch = async ({ pathname }) => {
+    if (pathname !== "/lock") throw new TypeError("fetch failed");
+    return Response.json({ uid: "worker", tokens: [{ key: "report", version: 1 }] });
+  };
+  const running = new Holdfast("http://127.0.0.1:3000", { fetch }).withLock("report", { exp: 10_000, wait: 0 }, (signal) => {
+    t.mock.method(globalThis, "setTimeout", () => 0); // like Jest and Vitest, this leaves AbortSignal.timeout alone
+    imitatePause(t);
+    signal.throwIfAborted();
+  });
+  await assert.rejects(running, { code: "lost" });
 });
