@@ -22,8 +22,8 @@ import (
 //
 // The conditions of rule 2 spare the independent callers of a shared connection, whose commands pile up
 // while a batch waits for the store. Neither rule stops a renewal, because some libraries lose the lock
-// if one renewal fails. Renewals are recognized by command name, so one that ends the lock, such as
-// EXPIREAT with a past time, runs too.
+// if one renewal fails. Renewals are recognized before they run (see isRenewal and onlyRenews), so one
+// that ends the lock, such as EXPIREAT with a past time, runs too.
 
 // maxSkipTime limits rule 2, so that a client that never stops sending is served again. It counts from
 // the last sign of the outage, because renewals that wait for the store would otherwise use it up.
@@ -51,18 +51,29 @@ func (a *access) isOutage(kind jobKind, err error) bool {
 	return rejection.Code == holdfast.CodeUnavailable && !full
 }
 
-// stopsPipeline reports whether an outage has failed j in a way that must fail the jobs behind it.
+// stopsPipeline reports whether an outage has failed j in a way that must fail the jobs behind it. The
+// hasData argument says whether the pipeline may write data.
 //
-// TRYAGAIN always does, because clients resend the pipeline after that reply. They report UNKNOWN to
-// the program instead, so it matters only if data may be missing when the lock is released. ZREM does
-// not count as such data: semaphores release with it, and the jobs behind it are often other callers'
-// renewals that isRenewal cannot recognize.
-func (j *job) stopsPipeline() bool {
-	return j.hitOutage && (j.reply != errUnknown || j.kind == storesData && j.name != "ZREM")
+// TRYAGAIN always stops it, because clients resend the pipeline after that reply. They report UNKNOWN
+// to the program instead, so it matters only if data may be missing when the lock is released.
+func (j *job) stopsPipeline(hasData bool) bool {
+	return j.hitOutage && (j.reply != errUnknown || hasData && !j.usesPermit())
 }
 
 // stopsLaterBatches reports whether j is a data write to which rule 2 can apply.
-func (j *job) stopsLaterBatches() bool { return j.kind == storesData && j.stopsPipeline() }
+func (j *job) stopsLaterBatches() bool { return j.kind == storesData && j.stopsPipeline(true) }
+
+// mayWriteData reports whether j may change data that a lock protects. That includes a lock command
+// with several keys, such as a script that checks the lock and then writes.
+func (j *job) mayWriteData() bool {
+	return j.kind == storesData && !j.usesPermit() || j.kind == usesLock && len(j.keys) > 1
+}
+
+// usesPermit reports whether j acquires, renews or releases a permit of redis-semaphore for Node.js.
+// Only the key distinguishes that library's release from a ZREM that removes a finished task.
+func (j *job) usesPermit() bool {
+	return (j.name == "ZREM" || isScript(j.name)) && len(j.keys) == 1 && strings.Contains(j.keys[0], "semaphore:")
+}
 
 // isRenewal reports whether lock libraries renew with the command called name, which changes only a TTL.
 func isRenewal(name string) bool {

@@ -80,6 +80,12 @@ func TestReleaseFailsBehindACommandThatAnOutageHasFailed(t *testing.T) {
 		"INCR":               {"INCR down/count", release},
 		"HSET":               {"HSET down/results a 1", release},
 		"a skipped ZREM":     {write, "ZREM tasks a", "PUBLISH results 1", release},
+		"ZREM":               {"ZREM down/tasks a", release},
+		"ZREM and PUBLISH":   {"ZREM down/tasks a", "PUBLISH results 1", release},
+		"a script":           {"EVAL return(redis.call('get',KEYS[2])and(redis.call('incr',KEYS[1]))) 2 down/count job", release},
+		"a read and a write": {"GET down/result", "SET result 1 PX 60000", "PUBLISH results 1", release},
+		"SET NX and a write": {"SET down/lock me NX PX 60000", "SET result 1 PX 60000", release},
+		"DEL and a write":    {"DEL down/task", "INCR count", release},
 	}
 	for outcome, fail := range map[string]func(context.Context) error{"no effect": noLeader, "unknown": func(context.Context) error { return errLost }} {
 		open := func(t *testing.T) storeapi.Store { return partlyDown{newMemory(t), fail} }
@@ -98,16 +104,16 @@ func TestReleaseFailsBehindACommandThatAnOutageHasFailed(t *testing.T) {
 	}
 }
 
-// Behind a command that is not a data write, or is a semaphore's release, the reply decides.
+// In a pipeline that writes no data, and behind a command of redis-semaphore, the reply decides.
 func TestOnlyTryAgainStopsAPipelineBehindOtherCommands(t *testing.T) {
 	const release = "DELIFEQ job me"
 	pipelines := map[string][]string{
 		"a read":                   {"GET down/result", release},
-		"a read and a write":       {"GET down/result", "SET result 1 PX 60000", "PUBLISH results 1", release},
-		"an acquisition":           {"SET down/lock me NX PX 60000", "SET result 1 PX 60000", release},
-		"a release":                {"DEL down/lock", "ZREM permits a", release},
-		"ZREM":                     {"ZREM down/permits a", release},
-		"ZREM in an earlier batch": {"ZREM down/permits a", "PUBLISH results 1", release},
+		"an acquisition":           {"SET down/lock me NX PX 60000", "ZREM semaphore:permits a", release},
+		"a release":                {"DEL down/lock", "ZREM semaphore:permits a", release},
+		"ZREM":                     {"ZREM down/semaphore:permits a", release},
+		"ZREM in an earlier batch": {"ZREM down/semaphore:permits a", "PUBLISH results 1", release},
+		"a permit and a write":     {"EVAL return(redis.call('zadd',KEYS[1],1,'a')) 1 down/semaphore:permits", "INCR count", release},
 	}
 	for _, outage := range []struct {
 		fail                func(context.Context) error

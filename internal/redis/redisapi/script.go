@@ -118,8 +118,20 @@ func onlyReads(script *redislua.Script) bool {
 	return script.Commands != nil && !slices.ContainsFunc(script.Commands, writes)
 }
 
-// onlyRenews reports whether the source of script shows that it changes nothing but TTLs.
+// permitRenewals contains the SHA-1 digests of the scripts with which redis-semaphore for Node.js renews
+// permits. That library ends the process if a renewal fails. The scripts cannot be recognized by their
+// commands, because scripts that must not run twice, such as one that detects duplicates, call the same.
+var permitRenewals = []string{
+	"999a49a1d07671a8027165641001f5bad44608b3", // Semaphore and RedlockSemaphore
+	"2327bcdc5edb5b8687f6d19b5e1f42b815ebddab", // MultiSemaphore and RedlockMultiSemaphore
+}
+
+// onlyRenews reports whether script is a known renewal, or its source shows that it changes nothing
+// but TTLs.
 func onlyRenews(script *redislua.Script) bool {
+	if slices.Contains(permitRenewals, script.SHA) {
+		return true
+	}
 	changesMore := func(name string) bool { return commands[name].effect != reads && !isRenewal(name) }
 	return script.Commands != nil && !slices.ContainsFunc(script.Commands, changesMore)
 }

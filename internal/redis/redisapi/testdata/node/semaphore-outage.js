@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
-import { Semaphore } from "redis-semaphore";
+import { MultiSemaphore, Semaphore } from "redis-semaphore";
 
 const [host, port] = process.argv.slice(2);
 const client = new Redis({ host, port: Number(port) });
@@ -39,4 +39,23 @@ await assert.rejects(release, /UNKNOWN/);
 await nextRenewal();
 assert(importing.isAcquired, "the permit was lost, want it renewed");
 await importing.release();
+
+// Both of the library's renewal scripts also run behind a failed data write. With acquiredExternally,
+// tryAcquire sends one renewal.
+const options = { lockTimeout, refreshInterval: 0, identifier: "me" };
+for (const create of [
+  (more) => new Semaphore(client, "single", 2, { ...options, ...more }),
+  (more) => new MultiSemaphore(client, "multi", 4, 2, { ...options, ...more }),
+]) {
+  const renew = () => create({ acquiredExternally: true }).tryAcquire();
+  await create().acquire();
+  await renew(); // the server now has the script
+  client.stream.cork();
+  const write = client.zadd("semaphore:exports", 1, "data");
+  const renewal = renew();
+  await until(() => client.commandQueue.length === 2);
+  client.stream.uncork();
+  await assert.rejects(write, /UNKNOWN/);
+  assert(await renewal, "the permit was lost behind a failed write, want it renewed");
+}
 client.disconnect();
