@@ -63,6 +63,13 @@ func (j *job) stopsPipeline(hasData bool) bool {
 // stopsLaterBatches reports whether j is a data write to which rule 2 can apply.
 func (j *job) stopsLaterBatches() bool { return j.kind == storesData && j.stopsPipeline(true) }
 
+// hasProtectedData reports whether batch may write data that a lock protects. Semaphores release with
+// ZREM, so that command counts only beside a job that may release a lock.
+func hasProtectedData(batch []*job) bool {
+	releases := slices.ContainsFunc(batch, func(j *job) bool { return j.kind == usesLock && !j.renews && !j.keepsKeys })
+	return slices.ContainsFunc(batch, func(j *job) bool { return j.mayWriteData() && (releases || j.name != "ZREM") })
+}
+
 // mayWriteData reports whether j may change data that a lock protects. That includes a lock command
 // with several keys, such as a script that checks the lock and then writes.
 func (j *job) mayWriteData() bool {

@@ -81,6 +81,7 @@ func TestReleaseFailsBehindACommandThatAnOutageHasFailed(t *testing.T) {
 		"HSET":               {"HSET down/results a 1", release},
 		"a skipped ZREM":     {write, "ZREM tasks a", "PUBLISH results 1", release},
 		"ZREM":               {"ZREM down/tasks a", release},
+		"ZREM and a script":  {"ZREM down/tasks a", "EVAL return(redis.call('del',KEYS[1])) 1 job"},
 		"ZREM and PUBLISH":   {"ZREM down/tasks a", "PUBLISH results 1", release},
 		"a script":           {"EVAL return(redis.call('get',KEYS[2])and(redis.call('incr',KEYS[1]))) 2 down/count job", release},
 		"a read and a write": {"GET down/result", "SET result 1 PX 60000", "PUBLISH results 1", release},
@@ -113,6 +114,7 @@ func TestOnlyTryAgainStopsAPipelineBehindOtherCommands(t *testing.T) {
 		"a release":                {"DEL down/lock", "ZREM semaphore:permits a", release},
 		"ZREM":                     {"ZREM down/semaphore:permits a", release},
 		"ZREM in an earlier batch": {"ZREM down/semaphore:permits a", "PUBLISH results 1", release},
+		"ZREM and a renewal":       {"ZREM down/permits a", "EVAL return(redis.call('set',KEYS[1],'me','PX',60000)and(1)) 1 job"},
 		"a permit and a write":     {"EVAL return(redis.call('zadd',KEYS[1],1,'a')) 1 down/semaphore:permits", "INCR count", release},
 	}
 	for _, outage := range []struct {
@@ -131,7 +133,9 @@ func TestOnlyTryAgainStopsAPipelineBehindOtherCommands(t *testing.T) {
 				if !strings.HasPrefix(got[0], outage.first) || !strings.HasPrefix(got[len(got)-1], outage.last) {
 					t.Errorf("got %q, want %q first and %q last", got, outage.first, outage.last)
 				}
-				c.expect("EXISTS job", outage.exists)
+				if slices.Contains(commands, release) {
+					c.expect("EXISTS job", outage.exists)
+				}
 			})
 		}
 	}

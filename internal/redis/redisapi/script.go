@@ -87,7 +87,7 @@ func (s *session) scriptStep(name string, args []string) (step, error) {
 		if readOnly || onlyReads(read) {
 			one.kind = readsOnly
 		} else {
-			one.renews = onlyRenews(read)
+			one.renews, one.keepsKeys = onlyRenews(read), keepsKeys(read)
 		}
 		one.run = func(tx *txn) (reply, error) {
 			defer func(database int) { tx.database, tx.readOnly = database, false }(tx.database)
@@ -116,6 +116,15 @@ func (a *access) logLimit(err error) error {
 func onlyReads(script *redislua.Script) bool {
 	writes := func(name string) bool { return commands[name].effect != reads }
 	return script.Commands != nil && !slices.ContainsFunc(script.Commands, writes)
+}
+
+// keepsKeys reports whether the source of script shows that it writes only with SET, ZADD and the
+// commands that change a TTL.
+func keepsKeys(script *redislua.Script) bool {
+	mayRemove := func(name string) bool {
+		return commands[name].effect != reads && !isRenewal(name) && name != "SET" && name != "ZADD"
+	}
+	return script.Commands != nil && !slices.ContainsFunc(script.Commands, mayRemove)
 }
 
 // permitRenewals contains the SHA-1 digests of the scripts with which redis-semaphore for Node.js renews
