@@ -22,13 +22,14 @@ import subprocess  # noqa: E402
 import threading  # noqa: E402
 import time  # noqa: E402
 
-from holdfast_lock import Client  # noqa: E402
+from holdfast_lock import Client, Lost  # noqa: E402
 
 PARENT = os.getpid()
 KEY = f"copies/{PARENT}"
 locks = Client(URL)
 watched, reported = [], set()
 stop = threading.Event()
+mutex = threading.Lock()
 
 
 def report_in_child(event):
@@ -59,13 +60,14 @@ def hold():
 
 
 def request():
-    try:
-        if WATCH == "lock":
-            locks.lock(KEY, wait=600)
-        else:
-            hold()
-    finally:
-        report_in_child("cleaned up")
+    with mutex:
+        try:
+            if WATCH == "lock":
+                locks.lock(KEY, wait=600)
+            else:
+                hold()
+        except Lost:
+            report_in_child("lost")
 
 
 def nest():
@@ -95,7 +97,8 @@ def child():
         report_in_child("missed the loss")
     if SHAPE == "nested":
         stop.wait()
-    time.sleep(0.5)
+    with mutex:
+        time.sleep(0.5)
 
 
 def fork():
@@ -110,10 +113,15 @@ def fork():
         worker.join()
         status = worker.exitcode
     elif pid := os.fork():
+        if SHAPE == "daemon":
+            os._exit(0)
+        if SHAPE == "finishing":
+            stop.set()
         status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     else:
         return child()
-    watched[0].check()
+    if not stop.is_set():
+        watched[0].check()
     print(status, flush=True)
     os._exit(0)
 
@@ -140,6 +148,8 @@ elif SHAPE == "main":
 else:
     if SHAPE == "holder":
         threading.Thread(target=hold, daemon=False).start()
+    elif SHAPE in ("daemon", "finishing"):
+        spawn(request)
     elif SHAPE == "nested":
         spawn(nest)
     else:

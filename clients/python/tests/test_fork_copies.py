@@ -17,7 +17,9 @@ class CopiedGreenletTest(TestCase):
     def run_program(self, shape, watch, fork):
         """Returns the lines that copies.py prints."""
         result = subprocess.run(
-            [sys.executable, "-W", "ignore", SOURCE / "tests/copies.py"]
+            # The shell reaps the program while a daemon keeps the pipes open.
+            ["sh", "-c", '"$@"; true', "sh"]
+            + [sys.executable, "-W", "ignore", SOURCE / "tests/copies.py"]
             + [self.library, shape, watch, fork, self.server.url],
             env={**os.environ, "PYTHONPATH": SOURCE},
             capture_output=True,
@@ -34,12 +36,24 @@ class CopiedGreenletTest(TestCase):
             ("holder", "poll", "fork"),
             ("leader", "poll", "fork"),
             ("delegate", "is_set", "fork"),
-            ("waiter", "hold", "fork"),
-            ("waiter", "lock", "multiprocessing"),
             ("main", "poll", "multiprocessing"),
         ]:
             with self.subTest(case):
                 self.assertEqual(self.run_program(*case), ["0"])
+
+    def test_copied_request_fails_and_frees_its_mutex(self):
+        for case in ("hold", "fork"), ("lock", "multiprocessing"):
+            with self.subTest(case):
+                lines = self.run_program("waiter", *case)
+                self.assertEqual(lines, ["lost", "0"])
+
+    def test_copy_continues_when_the_parent_leaves_the_block(self):
+        lines = self.run_program("finishing", "poll", "fork")
+        self.assertEqual(lines, ["cleaned up", "lost", "0"])
+
+    def test_copy_continues_in_a_daemon(self):
+        lines = self.run_program("daemon", "poll", "fork")
+        self.assertEqual(lines, ["cleaned up", "lost"])
 
     def test_block_that_forks_can_join_its_watcher(self):
         lines = self.run_program("joined", "poll", "fork")

@@ -137,11 +137,12 @@ class ForkPhasesTest(TestCase):
         expected = Counter({"child forked": CHILDREN})
         # Only greenlets, and the tasks of a resumed loop, run in a child.
         is_copied = runtime in ("gevent", "resumed")
-        # A greenlet pauses in its request, or when it looks at `held.lost`.
-        is_paused = runtime == "gevent" and phase != "releasing"
-        if is_copied and method != "lead" and not is_paused:
+        # A greenlet pauses at `held.lost` until the parent's block ends.
+        is_paused = runtime == "gevent" and phase in ("holding", "renewing")
+        if is_copied and method != "lead":
             expected["child lost"] = CHILDREN
-            program.await_event("child lost", CHILDREN)
+            if not is_paused:
+                program.await_event("child lost", CHILDREN)
         program.gate.set()
         if blocker:
             self.locks.unlock(blocker)
@@ -161,6 +162,7 @@ class ForkPhasesTest(TestCase):
             expected["parent entered"] += 1
         program.await_event("parent finished")
         program.await_event("child finished", terms)
+        program.await_event("child lost", expected["child lost"])
         self.assertEqual(program.events(), +expected)
         if program.url.startswith("http:"):
             self.assert_free(program.key)
