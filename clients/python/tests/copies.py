@@ -45,6 +45,7 @@ def watch(held):
             held.lost.wait()
         while not stop.is_set():
             if held.lost.wait(0.02) if WATCH == "poll" else held.lost.is_set():
+                report_in_child("saw a loss")
                 break
             report_in_child("worked")
             if WATCH == "is_set":

@@ -47,13 +47,13 @@ class CopiedGreenletTest(TestCase):
                 lines = self.run_program("waiter", *case)
                 self.assertEqual(lines, ["lost", "0"])
 
-    def test_copy_continues_when_the_parent_leaves_the_block(self):
+    def test_copy_unwinds_when_the_parent_leaves_the_block(self):
         lines = self.run_program("finishing", "poll", "fork")
         self.assertEqual(lines, ["cleaned up", "lost", "0"])
 
     def test_copy_continues_in_a_daemon(self):
         lines = self.run_program("daemon", "poll", "fork")
-        self.assertEqual(lines, ["cleaned up", "lost"])
+        self.assertEqual(lines, ["saw a loss", "cleaned up", "lost"])
 
     def test_block_that_forks_can_join_its_watcher(self):
         lines = self.run_program("joined", "poll", "fork")
