@@ -33,7 +33,11 @@ var (
 // but not the order in which goroutines run. So two runs with the same seed are similar, but not equal: repeat a seed that has
 // failed several times.
 func TestSimulation(t *testing.T) {
-	t.Parallel()
+	// Under the race detector, bubble.Test limits the process to one CPU, which the simulation keeps
+	// busy. Parallel tests on the real clock would then run into the store's timeouts.
+	if !racetest.Enabled {
+		t.Parallel()
+	}
 	seeds := cmp.Or(*simSeeds, needs.Cases(10, 100))
 	if racetest.Enabled {
 		seeds = min(seeds, seedsWithRaceDetector)
