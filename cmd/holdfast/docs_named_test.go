@@ -49,7 +49,12 @@ func codeIn(t *testing.T, p *page) (pieces []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, span := range codeSpan.FindAllStringSubmatch(fenced.ReplaceAllString(string(text), ""), -1) {
+	return append(pieces, inlineCode(string(text))...)
+}
+
+// inlineCode returns each piece of text between backticks in a page's source, as one line.
+func inlineCode(text string) (pieces []string) {
+	for _, span := range codeSpan.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
 		pieces = append(pieces, strings.ReplaceAll(span[1], "\n", " "))
 	}
 	return pieces
