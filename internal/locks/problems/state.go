@@ -78,8 +78,11 @@ func (s *State) tableIsFull() bool {
 	return s.MaxHolds > 0 && size >= s.MaxHolds
 }
 
+// isUnreachable follows the name of the node in a problem with the code NodeUnreachable.
+const isUnreachable = " is unreachable"
+
 func (s *State) clusterProblems() (list []Problem) {
-	const unreachable = " is unreachable; start or replace it before you restart another node"
+	const unreachable = isUnreachable + "; start or replace it before you restart another node"
 	for _, id := range s.Unreachable {
 		list = append(list, Problem{NodeUnreachable, "node " + id + unreachable, "a node" + unreachable})
 	}

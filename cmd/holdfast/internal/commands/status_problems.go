@@ -17,9 +17,6 @@ import (
 // maxClockDifference is how far the clocks of two servers may differ without a warning.
 const maxClockDifference = time.Minute
 
-// serviceCodes lists the problems that concern the whole service, whichever server reports them.
-var serviceCodes = []problems.Code{problems.NodeUnreachable, problems.NodeDiskFailed, problems.RedisFull}
-
 // readReport returns the problems of a server, or nil if the server does not list them.
 func readReport(ctx context.Context, flags connect.Flags, server string) (report *connect.Report, timedOut bool) {
 	err := withConnectTimeout(ctx, func(ctx context.Context) (err error) {
@@ -57,32 +54,30 @@ func (s *status) eachServer() []serverStatus {
 	return s.Servers
 }
 
-// isListed reports whether any server lists a problem with the given code.
-func (s *status) isListed(code problems.Code) bool {
-	return slices.ContainsFunc(s.eachServer(), func(server serverStatus) bool {
-		return server.report != nil && slices.ContainsFunc(server.report.Problems, func(p problems.Problem) bool { return p.Code == code })
-	})
-}
-
-// listedWarnings returns a line for each problem that the servers list. Servers with the same
-// problem share a line.
-func (s *status) listedWarnings() []string {
-	var found groups[problems.Problem]
+// listed returns the problems that the servers list.
+func (s *status) listed() problems.Merged {
+	var views []problems.View
 	for _, server := range s.eachServer() {
 		if server.report == nil {
 			continue
 		}
-		for _, problem := range server.report.Problems {
-			if problem.Code != problems.NotReady || server.Ready { // otherwise the status already shows the reason
-				found.add(problem, server.Server)
-			}
-		}
+		list := slices.DeleteFunc(slices.Clone(server.report.Problems), func(p problems.Problem) bool {
+			return p.Code == problems.NotReady && !server.Ready // the status already shows the reason
+		})
+		views = append(views, problems.View{Server: server.Server, Ready: server.Ready, Problems: list})
 	}
-	var warnings []string
-	for _, problem := range found.keys {
-		line := fmt.Sprintf("%s; see %s in docs/troubleshooting.md", problem.Message, problem.Code)
-		if len(s.Servers) > 0 && !slices.Contains(serviceCodes, problem.Code) {
-			line = found.servers(problem) + ": " + line
+	return problems.Merge(views)
+}
+
+// isListed reports whether a problem with the given code has a line of its own.
+func (s *status) isListed(code problems.Code) bool { return s.listed().Has(code) }
+
+// listedWarnings returns a line for each problem that the servers list.
+func (s *status) listedWarnings() (warnings []string) {
+	for _, entry := range s.listed() {
+		line := fmt.Sprintf("%s; see %s in docs/troubleshooting.md", entry.Message, entry.Code)
+		if len(entry.Servers) > 0 {
+			line = strings.Join(entry.Servers, ", ") + ": " + line
 		}
 		warnings = append(warnings, line)
 	}

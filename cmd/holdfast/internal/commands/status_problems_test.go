@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast"
 	"holdfast/cmd/holdfast/internal/connect"
 )
 
@@ -47,15 +48,22 @@ func TestStatusCombinesTheProblemsOfAllServers(t *testing.T) {
 	const (
 		down       = `{"code":"node_unreachable","message":"node n3 is unreachable"}`
 		slow       = `{"code":"store_slow","message":"the store is slow"}`
+		full       = `{"code":"redis_full","message":"Redis is full"}`
 		oldTrouble = "holdfast_store_slow 1\nholdfast_raft_connections_refused 1\n" +
 			"holdfast_last_rejection_age_seconds{reason=\"open_files\"} 3.5\nholdfast_last_rejection_age_seconds{reason=\"max_holds\"} 61"
 	)
+	misses := func(node string) string { return strings.Replace(down, "n3", node, 1) }
 	for name, test := range map[string]struct {
 		servers [3]fakeHealth
 		want    string // a regular expression for all lines; A, B and C stand for the servers
 	}{
 		"healthy":         {[3]fakeHealth{{}, {}, {clockAhead: 20 * time.Second}}, ""},
 		"whole service":   {[3]fakeHealth{{problems: down}, {problems: down}, {}}, "node n3 is unreachable; see node_unreachable in docs/troubleshooting.md"},
+		"one is cut off":  {[3]fakeHealth{{problems: down}, {problems: down}, {problems: misses("n1") + "," + misses("n2"), fails: "/readyz"}}, "node n3 is unreachable; see [^\n]*"},
+		"broken link":     {[3]fakeHealth{{}, {problems: down}, {problems: misses("n2")}}, "B: the server cannot reach node n3; check .*\nC: the server cannot reach node n2; check .*"},
+		"full Redis":      {[3]fakeHealth{{problems: full}, {problems: full}, {problems: full}}, "Redis is full; see .*"},
+		"one full Redis":  {[3]fakeHealth{{}, {problems: full}, {}}, "B: Redis is full; see .*"},
+		"Redis was full":  {[3]fakeHealth{{}, {problems: full, fails: "/readyz"}, {}}, ""},
 		"some servers":    {[3]fakeHealth{{problems: slow, metrics: "holdfast_store_slow 1"}, {}, {problems: slow}}, "A, C: the store is slow; see store_slow in .*"},
 		"a later code":    {[3]fakeHealth{{}, {problems: `{"code":"new","message":"text","since":1}`}, {}}, "B: text; see new in .*"},
 		"no metrics":      {[3]fakeHealth{{}, {problems: slow, fails: "/metrics"}, {}}, "B: the store is slow; see store_slow in .*"},
@@ -82,6 +90,21 @@ func TestStatusCombinesTheProblemsOfAllServers(t *testing.T) {
 		got := strings.NewReplacer(names...).Replace(strings.Join(s.warnings(), "\n"))
 		if !regexp.MustCompile("^" + test.want + "$").MatchString(got) {
 			t.Errorf("%s: got\n%s\nwant\n%s", name, got, test.want)
+		}
+	}
+}
+
+// A node that cannot open new connections keeps its leader, but gets no response from any node.
+func TestStatusDoesNotBlameTheNodesThatACutOffNodeMisses(t *testing.T) {
+	for leaderRole, want := range map[holdfast.Role]string{
+		holdfast.RoleAway:   "",
+		holdfast.RoleLeader: "node n2 is unreachable; start or replace it before you restart another node",
+	} {
+		s := status{Cluster: &holdfast.Cluster{ID: "n3", Leader: "n1", Nodes: []holdfast.Node{
+			{ID: "n1", Role: leaderRole}, {ID: "n2", Role: holdfast.RoleAway}, {ID: "n3", Role: holdfast.RoleFollower},
+		}}}
+		if got := strings.Join(s.warnings(), "\n"); got != want {
+			t.Errorf("the leader's role is %s: got %q, want %q", leaderRole, got, want)
 		}
 	}
 }

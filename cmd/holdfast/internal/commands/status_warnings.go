@@ -73,13 +73,10 @@ func conditionsIn(metrics []byte) conditions {
 // derivedWarnings returns the problems that no server has listed itself.
 func (s *status) derivedWarnings() []string {
 	var warnings []string
-	// Without a leader, the reason for not being ready already names the unreachable nodes. A
-	// server lists such a node only after a few seconds, and only if the node is a voter.
-	if s.Cluster != nil && s.Cluster.Leader != "" && !s.isListed(problems.NodeUnreachable) {
-		for _, node := range s.Cluster.Nodes {
-			if node.Role == holdfast.RoleAway {
-				warnings = append(warnings, fmt.Sprintf("node %s is unreachable; start or replace it before you restart another node", node.ID))
-			}
+	// A server lists an unreachable node only after a few seconds, and only if the node is a voter.
+	if !s.isListed(problems.NodeUnreachable) {
+		for _, node := range unreachableNodes(s.Cluster) {
+			warnings = append(warnings, fmt.Sprintf("node %s is unreachable; start or replace it before you restart another node", node))
 		}
 	}
 	servers := slices.DeleteFunc(slices.Clone(s.eachServer()), func(server serverStatus) bool {
@@ -92,13 +89,30 @@ func (s *status) derivedWarnings() []string {
 	if limit := s.conditions.maxHolds; limit > 0 && s.Holds != nil && *s.Holds+*s.Waiters >= limit && !s.isListed(problems.MaxHolds) {
 		warnings = append(warnings, fmt.Sprintf("the limit of %d locks (MAX_HOLDS) is reached, so new locks are rejected; %s", limit, seeRejections))
 	}
-	if s.conditions.redisFull && !s.isListed(problems.RedisFull) {
+	if s.Ready && s.conditions.redisFull && !s.isListed(problems.RedisFull) {
 		warnings = append(warnings, "the Redis backend is full, so new locks are rejected; raise its maxmemory, or remove other data")
 	}
 	for _, server := range servers {
 		warnings = append(warnings, server.conditions.serverWarnings(cmp.Or(server.Server, "the server"))...)
 	}
 	return warnings
+}
+
+// unreachableNodes returns the IDs of the nodes that are probably down. It returns none if the
+// responding node has no leader or misses most nodes, because that node may itself be cut off.
+func unreachableNodes(cluster *holdfast.Cluster) (ids []string) {
+	if cluster == nil || cluster.Leader == "" {
+		return nil
+	}
+	for _, node := range cluster.Nodes {
+		if node.Role == holdfast.RoleAway {
+			ids = append(ids, node.ID)
+		}
+	}
+	if len(ids) > len(cluster.Nodes)/2 {
+		return nil
+	}
+	return ids
 }
 
 // serverWarnings returns the problems that concern only the server with the given name.
