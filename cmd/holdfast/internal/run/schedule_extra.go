@@ -4,6 +4,7 @@ package run
 
 import (
 	"context"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/cmd/holdfast/internal/output"
 	"holdfast/internal/locks/jobs"
 )
 
@@ -40,6 +42,9 @@ func (c *Command) isExtraStart(ctx context.Context, locks *client.Client) bool {
 	r := c.scheduled
 	if !r.hasWindow() || !r.IsOffSchedule(r.started) {
 		return false
+	}
+	if output.IsTerminal(os.Stderr) {
+		return false // a person has repeated the command, which says nothing about the scheduler
 	}
 	ctx, cancel := context.WithTimeout(ctx, extraStartLookupTimeout)
 	defer cancel()
