@@ -2,7 +2,8 @@
 
 A fork leaves other threads behind, but copies greenlets. A copy still acts for
 the parent: if it sees a lock as held, it repeats the parent's work, and if it
-sees a loss, its cleanup can stop the parent's subprocesses.
+sees a loss, its cleanup can stop the parent's subprocesses, or send an error
+response to the parent's client.
 
 The fork also copies the main greenlet. An exception there ends the process,
 so Lost would kill a worker that has nothing to do with the lock.
@@ -96,10 +97,12 @@ def _sleep() -> None:
 
 
 def wait_for_forker() -> None:
-    """Pauses a copied main greenlet until the greenlet that has forked this
-    process ends. In any other greenlet or thread, it returns immediately."""
-    if not _is_main():
+    """Pauses a copy until the greenlet that has forked this process ends. If
+    the main greenlet has forked, the pause is only long enough for it to start
+    a program. A caller that is not a copy continues immediately."""
+    if not is_copy():
         return
+    _sleep()
     if _is_from_gevent(_forker) or _forker in _eventlet_copies:
         while not _forker.dead:
             _sleep()
