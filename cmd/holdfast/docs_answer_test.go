@@ -22,7 +22,7 @@ import (
 //   - Every number in the output of a script that takes measurements; see measured.
 //   - Column widths and bold text.
 //   - "…" on the page matches any text within its line. On a line of its own, it matches any number
-//     of lines.
+//     of lines. At the end of a quoted string in a message, it matches only the rest of that string.
 type answers struct {
 	versions map[string]string // in the output, by the version on the page
 	token    string            // the last one in the output
@@ -34,6 +34,7 @@ var (
 	varies   = regexp.MustCompile(strings.Join([]string{
 		`(?P<version>\b\d{16}\b)`,
 		`(?P<lines>\n*(?m:^…$))`,
+		`(?P<quoted>…"(?: |(?m:$)))`,
 		`(?P<any>…)`,
 		`(?P<exp>"exp":\d+)`,
 		`(?P<past>"(?:held|heard|due|waited)":\d+)`,
@@ -83,6 +84,8 @@ func (a *answers) compare(page, got string) error {
 			} else {
 				pattern.WriteString(`(?s:.*?)`)
 			}
+		case "quoted":
+			pattern.WriteString(`(?:[^"\\\n]|\\.)*` + strings.TrimPrefix(text, "…"))
 		case "any":
 			pattern.WriteString(`.*?`)
 		case "exp":

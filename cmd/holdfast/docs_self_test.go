@@ -94,6 +94,8 @@ func TestAnswersAreCompared(t *testing.T) {
 		{"b  follower  0    x", "b  leader    0    x", false},
 		{"a … c", "a b c", true},
 		{"a … c", "a\nc", false},
+		{`by "…"`, `by "a \"b\""`, true},
+		{`by "…"`, `by "a"; see "b"`, false},
 		{"a\n…", "a", true},
 		{"a\n\n…\nb", "a\nx\ny\nb", true},
 		{"a\n…", "ab", false},
