@@ -54,7 +54,7 @@ recipes() {
 }
 
 recipes backup cron-jobs.md '[*\d] \Kholdfast run -q .*'
-recipes backup cron-jobs.md '^ExecStart=/usr/bin/\Kholdfast run .*'
+recipes backup other-schedulers.md '^ExecStart=/usr/bin/\Kholdfast run .*'
 # Those were reruns, which leave the jobs late until their latest runs are done.
 for job in report import; do
 	expect 0 backup "holdfast run -k $job --schedule '@hourly UTC' -- true"
