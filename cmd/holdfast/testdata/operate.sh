@@ -72,11 +72,11 @@ expect 1 backup "$run false"
 await 1 ops 'holdfast jobs --check'
 recipes ops job-monitoring.md '\$ \Kholdfast jobs --dismiss .*'
 await 0 ops 'holdfast jobs --check'
-recipes ops job-monitoring.md '\$ \Kholdfast jobs --retire .*'
+recipes ops managing-jobs.md '\$ \Kholdfast jobs --retire .*'
 expect 0 ops "$run true"
 expect 0 ops 'holdfast check billing/2026-03-01/done'
 
-for page in job-monitoring.md troubleshooting.md alerts.md; do
+for page in job-reference.md troubleshooting.md alerts.md; do
 	recipes ops $page '\x60\Kholdfast (ls [^\x60]*|(show|history|jobs|force) [^\x60[]*(KEY|PREFIX)[^\x60]*)(?=\x60)'
 done
 expect 0 backup "$run true" # the operator has force-released the done marker
