@@ -10,3 +10,6 @@ attempt() { sed 's|-k mail |-k mail/2020-04-01T02:00Z |; s|/opt/|./|' one-attemp
 printf '#!/bin/sh\nholdfast show --json "mail/tried/$HOLDFAST_SCHEDULED_TIME"\n' >mail.sh
 ttl=$(sed 's|-k mail |-k mail/2020-04-02T02:00Z |; s|/opt/|./|' one-attempt.sh | sh 2>/dev/null | sed -n 's/.*"exp": *\([0-9]*\).*/\1/p')
 [ "$ttl" -gt $(((23 * 60 + 1) * 60 * 1000)) ]
+
+# After a success, the other machines print nothing, so cron sends no mail.
+[ -z "$(sed 's|-k mail |-k mail/2020-04-02T02:00Z |; s|/opt/|./|' one-attempt.sh | sh 2>&1)" ]
