@@ -314,6 +314,21 @@ func TestHoldEndsWhileTheMachineIsSuspended(t *testing.T) {
 	})
 }
 
+func TestHoldIsRenewedWithinASecondOfWakingFromASuspend(t *testing.T) {
+	onEachTransport(t, func(t *testing.T, w *world) {
+		const ttl = 5 * time.Minute
+		held := w.hold(client.Exp(ttl))
+		for i := range 5 {
+			synctest.Wait() // the timer for the next renewal has started
+			suspend(ttl / 3)
+			time.Sleep(time.Second + time.Millisecond)
+			if left, want := held.Left(), ttl-ttl/10-2*time.Second; left < want {
+				t.Fatalf("after suspend %d, %v is left, want at least %v", i+1, left, want)
+			}
+		}
+	})
+}
+
 func TestForcedReleaseEndsTheHoldAtTheNextExtension(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		held := w.hold(client.Exp(9 * time.Second))
