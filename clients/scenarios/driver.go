@@ -25,6 +25,7 @@ type work struct {
 }
 
 func main() {
+	suspend := simulateSuspends()
 	locks, err := client.FromEnv()
 	if err != nil {
 		log.Fatal(err)
@@ -35,6 +36,10 @@ func main() {
 		name, verb := words[0], words[1]
 		if verb == "text" {
 			go (&work{name: name}).sendText(words[2], words[3])
+			continue
+		}
+		if verb == "suspend" {
+			suspend(milliseconds(words[2]))
 			continue
 		}
 		if verb == "block" {

@@ -95,6 +95,12 @@ async function block(name, count, ms, gap) {
   say(name, "blocked");
 }
 
+/** Advances the wall clock, but neither the monotonic clock nor any timer. */
+function suspend(ms) {
+  const { now } = Date;
+  Date.now = () => now() + ms;
+}
+
 async function sendText(name, text, note) {
   try {
     await roundTrip(holdfast, decodeURIComponent(text), decodeURIComponent(note));
@@ -137,6 +143,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   if (verb === "once") void once(name, key, words[0], words.slice(1));
   if (verb === "lock" || verb === "upgrade") void requestInside(name, verb, key, words, work.hold);
   if (verb === "block") void block(name, ...[key, ...words].map(Number));
+  if (verb === "suspend") suspend(Number(key));
   if (verb === "finish") work.finish();
   if (verb === "finish-late") work.finishLate();
   if (verb === "text") void sendText(name, key, words[0]);

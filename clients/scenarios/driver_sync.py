@@ -12,7 +12,8 @@ if USES_GEVENT:
 
     monkey.patch_all()
 
-from holdfast_lock import Client, Lost  # noqa: E402 (must follow the patch)
+import suspend  # noqa: E402 (must follow the patch)
+from holdfast_lock import Client, Lost  # noqa: E402
 
 # A call through CDLL blocks all greenlets. A call through PyDLL also keeps the
 # global interpreter lock, so it blocks all threads.
@@ -46,6 +47,8 @@ def hold(name: str, key: str, exp: str = "exp=10000") -> None:
             if verb == "block":
                 block(*map(int, arguments))
                 say(name, "blocked")
+            elif verb == "suspend":
+                suspend.simulate(int(arguments[0]))
             elif verb == "check":
                 held.check()
                 say(name, "holds")

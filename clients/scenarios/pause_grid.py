@@ -34,10 +34,16 @@ LEAD = 200
 # round trip in the `distant` setup.
 MIN_STOP_GAP = 25
 
+# The shortest time for which a machine runs between two suspends, in ms. A
+# client may need a second to notice that it has woken.
+MIN_SUSPEND_GAP = 1_300
+
+PAUSES = "block", "SIGSTOP", "suspend"
+
 
 class Row(NamedTuple):
     driver: str
-    pause: str  # "block" or "SIGSTOP"
+    pause: str  # one of PAUSES
     scheme: str
     ttl: int
 
@@ -53,6 +59,9 @@ def steps(row: Row, share: float, gap: int) -> list[str]:
     if row.pause == "block":
         blocking = f"a block {count} {ms} {gap}"
         pausing = [blocking, f"sleep {count * ms}", "a blocked"]
+    elif row.pause == "suspend":
+        awake = f"sleep {max(gap, MIN_SUSPEND_GAP)}"
+        pausing = [f"a suspend {ms}", awake] * count
     else:
         pausing = [f"client stutter {count} {ms} {max(gap, MIN_STOP_GAP)}"]
     return [
@@ -90,7 +99,7 @@ def main() -> None:
     parser.add_argument("drivers", nargs="+", metavar="DRIVER")
     options = parser.parse_args()
     rows = itertools.starmap(Row, itertools.product(
-        options.drivers, ("block", "SIGSTOP"), ("http", "https"), TTLS
+        options.drivers, PAUSES, ("http", "https"), TTLS
     ))
     with ThreadPoolExecutor(AT_ONCE) as pool:
         cells = {

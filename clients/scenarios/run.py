@@ -19,6 +19,9 @@ is 10 s, and the wait has no limit.
                     blocks the thread or event loop of NAME's work N times for
                     MS, by sleeping, and then reports NAME blocked. It yields
                     for GAP_MS after each time; 0 means one turn of the loop.
+    NAME suspend MS simulates a suspend of the driver's machine: the wall clock
+                    and the boot clock advance by MS, but the monotonic clock
+                    and the timers do not. It reports nothing.
     NAME lock KEY [SHARING]
                     waits for KEY inside NAME's work, with the call that does
                     not renew; reports NAME granted, or an error code
@@ -62,6 +65,8 @@ The runner executes the remaining steps itself:
 
     NAME WORD       waits until the driver has reported WORD for NAME
     NAME extended   waits until the owner's hold has been renewed
+    NAME caught-up  waits until the server has received a renewal since the
+                    last `suspend`
     waiters KEY N   waits until the key has N waiters
     weights KEY N…  waits until the key's holders have exactly these weights,
                     in any order

@@ -29,6 +29,7 @@ COMMANDS = {
     "check",
     "unlock",
     "block",
+    "suspend",
     "lock",
     "upgrade",
     "once",
@@ -107,6 +108,7 @@ class Scenario:
         self.peer = peer
         self.others = {}  # single-owner processes, by owner name
         self.keys = {}
+        self.renewals_before_suspend = 0
 
     def request(self, method, path, body=None):
         """Sends a request, and returns its connection."""
@@ -208,10 +210,15 @@ class Scenario:
         elif verb in COMMANDS:
             if verb == "hold":
                 self.keys[subject] = arguments[0]
+            if verb == "suspend":
+                self.renewals_before_suspend = self.renewals()
             line = " ".join([subject, verb, *arguments])
             self.process_of(subject).write(line)
         elif verb == "extended":
             self.extended(self.keys[subject])
+        elif verb == "caught-up":
+            before = self.renewals_before_suspend
+            self.wait_until(lambda: self.renewals() > before)
         else:
             self.process_of(subject).expect(subject, verb)
 
@@ -357,10 +364,17 @@ class Scenario:
         self.locks = Client(url, tls=context)
 
     def rejections(self):
+        return self.count_requests("lock_wait", "limit")
+
+    def renewals(self) -> int:
+        return self.count_requests("extend", "ok")
+
+    def count_requests(self, operation: str, outcome: str) -> int:
         connection = self.request("GET", "/metrics")
         metrics = connection.getresponse().read().decode()
         connection.close()
-        counter = r'_count{operation="lock_wait",outcome="limit"} (\d+)'
+        labels = f'operation="{operation}",outcome="{outcome}"'
+        counter = rf"_count{{{labels}}} (\d+)"
         return sum(map(int, re.findall(counter, metrics)))
 
     def do_sleep(self, ms: str) -> None:
