@@ -1,3 +1,4 @@
+import { matchAcrossCopies } from "./copies.js";
 import { HoldfastError } from "./error.js";
 import type { Keys, Mode, Token } from "./types.js";
 
@@ -35,6 +36,8 @@ export class FenceError extends Error {
     this.code = code;
   }
 }
+
+matchAcrossCopies(FenceError, "FenceError");
 
 /** Throws `stale` if the statement with this token has changed no row. */
 export function checkChanged({ key, version }: Token, rows: unknown): void {
