@@ -1,11 +1,7 @@
 package commands
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"os"
-	"regexp"
 
 	"holdfast"
 	"holdfast/client"
@@ -49,7 +45,7 @@ type status struct {
 	Waiters *int              `json:"waiters,omitempty"`
 	Oldest  *oldestWaiter     `json:"oldest_waiter,omitempty"`
 	Cluster *holdfast.Cluster `json:"cluster,omitempty"`
-	Servers []serverStatus    `json:"servers,omitempty"` // set only if several servers are configured
+	Servers []serverStatus    `json:"servers,omitempty"` // printed only if there are several
 
 	Unauthenticated string `json:"unauthenticated,omitempty"` // why the caller's credentials were rejected
 	AuthFilesDiffer bool   `json:"auth_files_differ,omitempty"`
@@ -57,12 +53,8 @@ type status struct {
 	Store    string   `json:"store,omitempty"`    // as in --store
 	Warnings []string `json:"warnings,omitempty"` // see status.warnings
 
-	conditions     conditions
-	report         *connect.Report // set only if one server is configured, and has listed its problems
-	reportTimedOut bool
-
-	single        bool // the server is not a cluster node
-	authenticated bool // the server has accepted the caller's credentials
+	conditions conditions
+	single     bool // the server is not a cluster node
 
 	// These fields hold the text to print when a value is missing. For example, noCluster is
 	// printed if Cluster is nil.
@@ -97,22 +89,14 @@ type oldestWaiter struct {
 func (c *Status) Run() error {
 	c.Patience = 0 // do not retry, because "not ready" is a result to report
 	return c.Flags.Call(func(ctx context.Context, locks *client.Client) error {
-		probed := make(chan []serverStatus, 1)
-		go func() { probed <- probeServers(ctx, c.Flags) }()
-		s, notReady := readStatus(ctx, locks)
-		s.Servers = <-probed
-		if s.Servers == nil && (s.authenticated || s.Ready && s.Unauthenticated == "") {
-			s.report, s.reportTimedOut = readReport(ctx, c.Flags, c.Flags.Servers()[0])
-		}
-		s.AuthFilesDiffer = authFilesDiffer(s.Servers)
-		s.Warnings = s.warnings()
+		s, notReady := readStatus(ctx, c.Flags, locks)
 		warnIfSeparate(s.Servers)
 		if refusal := holdfast.ErrorCode(notReady); notReady != nil && refusal != holdfast.CodeUnavailable {
 			return notReady
 		}
 		var err error
 		if c.JSON {
-			err = json.NewEncoder(os.Stdout).Encode(s)
+			err = s.printJSON()
 		} else {
 			err = s.print(c.TableFlags)
 		}
@@ -124,28 +108,39 @@ func (c *Status) Run() error {
 }
 
 // readStatus collects every part of the status that the caller has permission to read.
-func readStatus(ctx context.Context, locks *client.Client) (s status, notReady error) {
-	notReady = locks.Ready(ctx)
-	s.Ready = notReady == nil
-	if notReady != nil {
-		s.Problem = connect.Message(notReady)
+func readStatus(ctx context.Context, flags connect.Flags, locks *client.Client) (s status, notReady error) {
+	probed := make(chan []serverStatus, 1)
+	go func() { probed <- probeServers(ctx, flags) }()
+	responder, notReady := s.readService(ctx, locks)
+	s.Servers = <-probed
+	if s.Servers == nil {
+		s.Servers = []serverStatus{responder}
 	}
+	readReports(ctx, flags, s.Servers)
+	s.AuthFilesDiffer = authFilesDiffer(s.Servers)
+	s.Warnings = s.warnings()
+	return s, notReady
+}
+
+// readService fills in the fields that describe the service, from whichever server responds. It
+// also returns the state of that server.
+func (s *status) readService(ctx context.Context, locks *client.Client) (server serverStatus, notReady error) {
+	notReady = locks.Ready(ctx)
+	server.setReady(notReady)
+	s.Ready, s.Problem = server.Ready, server.Problem
 	cluster, err := locks.Cluster(ctx)
 	if err == nil {
 		s.Cluster = &cluster
 	}
 	s.single, s.noCluster = holdfast.ErrorCode(err) == holdfast.CodeNotFound, missingReason(err)
-	var metrics bytes.Buffer
-	err = locks.Metrics(ctx, &metrics)
-	s.Version, s.noVersion = versionIn(metrics.Bytes()), missingReason(err)
-	s.conditions = conditionsIn(metrics.Bytes())
-	s.Store = s.conditions.store
-	s.authenticated = err == nil || holdfast.ErrorCode(err) == holdfast.CodeForbidden
-	if holdfast.ErrorCode(err) == holdfast.CodeUnauthenticated {
+	err = server.readMetrics(ctx, locks)
+	s.Version, s.noVersion = server.version, missingReason(err)
+	s.Store, s.conditions = server.conditions.store, server.conditions
+	if server.Unauthenticated {
 		s.Unauthenticated = connect.Message(err)
 	}
 	if notReady != nil {
-		return s, notReady
+		return server, notReady
 	}
 	count, err := locks.Count(ctx)
 	if err == nil {
@@ -159,16 +154,7 @@ func readStatus(ctx context.Context, locks *client.Client) (s status, notReady e
 			s.noOldest = missingReason(err)
 		}
 	}
-	return s, nil
-}
-
-var buildInfo = regexp.MustCompile(`(?m)^holdfast_build_info\{.*\bversion="([^"]*)"`)
-
-func versionIn(metrics []byte) string {
-	if found := buildInfo.FindSubmatch(metrics); found != nil {
-		return string(found[1])
-	}
-	return ""
+	return server, nil
 }
 
 // findOldest returns the request that has waited longest, or nil if there are no waiters. Only the

@@ -1,18 +1,14 @@
 package commands
 
 import (
-	"bytes"
 	"context"
-	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"holdfast"
 	"holdfast/cmd/holdfast/internal/connect"
-	"holdfast/cmd/holdfast/internal/output"
 	"holdfast/internal/access/auth"
+	"holdfast/internal/platform/lists"
 	"holdfast/internal/platform/timing"
 )
 
@@ -32,25 +28,6 @@ type authState struct {
 // reloadTime is how long a server may take to load an auth file that has just changed.
 const reloadTime = 1500 * time.Millisecond
 
-var authFileInfo = regexp.MustCompile(`(?m)^holdfast_auth_file_info\{digest="(\w+)"`)
-
-// readMetrics queries the only server in flags.
-func readMetrics(ctx context.Context, flags connect.Flags) (authState, conditions) {
-	locks, err := flags.Client()
-	if err != nil {
-		return authState{}, conditions{}
-	}
-	defer locks.Close()
-	var metrics bytes.Buffer
-	err = withConnectTimeout(ctx, func(ctx context.Context) error { return locks.Metrics(ctx, &metrics) })
-	code := holdfast.ErrorCode(err)
-	state := authState{Unauthenticated: code == holdfast.CodeUnauthenticated, authenticated: err == nil || code == holdfast.CodeForbidden}
-	if found := authFileInfo.FindSubmatch(metrics.Bytes()); found != nil {
-		state.AuthFile = string(found[1])
-	}
-	return state, conditionsIn(metrics.Bytes())
-}
-
 // recheckAuthFiles updates the authState of each server that has responded, if their auth files
 // differ. It first gives the servers time to load a file that has just been copied.
 func recheckAuthFiles(ctx context.Context, flags connect.Flags, servers []serverStatus) {
@@ -60,9 +37,7 @@ func recheckAuthFiles(ctx context.Context, flags connect.Flags, servers []server
 	var probes sync.WaitGroup
 	for i, server := range servers {
 		if server.authState != (authState{}) {
-			probes.Go(func() {
-				servers[i].authState, servers[i].conditions = readMetrics(ctx, onlyServer(flags, server.Server))
-			})
+			probes.Go(func() { _ = callOnce(ctx, flags, server.Server, servers[i].readMetrics) })
 		}
 	}
 	probes.Wait()
@@ -103,21 +78,12 @@ func (a authState) describe() string {
 
 // describeAuthFiles returns a message that groups the servers by their auth file.
 func describeAuthFiles(servers []serverStatus) string {
-	var labels []string
-	members := map[string][]string{}
+	var files groups[string]
 	for _, s := range servers {
-		label := s.describe()
-		if label == "" {
-			continue
+		if label := s.describe(); label != "" {
+			files.add(label, s.Server)
 		}
-		if !slices.Contains(labels, label) {
-			labels = append(labels, label)
-		}
-		members[label] = append(members[label], output.Printable(s.Server))
 	}
-	var groups []string
-	for _, label := range labels {
-		groups = append(groups, label+" on "+strings.Join(members[label], ", "))
-	}
-	return "the servers have loaded different auth files, so a revoked token may still work: " + strings.Join(groups, "; ")
+	parts := lists.Map(files.keys, func(label string) string { return label + " on " + files.servers(label) })
+	return "the servers have loaded different auth files, so a revoked token may still work: " + strings.Join(parts, "; ")
 }

@@ -1,63 +1,62 @@
 package commands
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
-	"holdfast/cmd/holdfast/internal/connect"
+	"holdfast"
+	"holdfast/internal/access/clientenv"
 	"holdfast/internal/locks/problems"
 )
 
-// maxClockDifference is how far the clocks of two servers may differ without a warning.
-const maxClockDifference = time.Minute
+const seeRejections = "see docs/troubleshooting.md#requests-are-rejected"
 
-// readReport returns the problems of a server, or nil if the server does not list them.
-func readReport(ctx context.Context, flags connect.Flags, server string) (report *connect.Report, timedOut bool) {
-	err := withConnectTimeout(ctx, func(ctx context.Context) (err error) {
-		report, err = flags.Problems(ctx, server)
-		return err
-	})
-	if err != nil {
-		// The status then relies on the metrics.
-		return nil, errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errNoConnection)
+// problemLines returns the text of all "problem" lines. In JSON, those that are not among s.Warnings
+// have fields of their own.
+func (s *status) problemLines() (lines []string) {
+	if s.Cluster != nil && !s.listed().Has(problems.NodeDiskFailed) {
+		lines = nodeProblems(s.Cluster.Nodes)
 	}
-	return report, false
+	lines = append(lines, s.Warnings...)
+	if s.Unauthenticated != "" {
+		lines = append(lines, fmt.Sprintf("the access token is missing or not valid (%s, --token): %s", clientenv.Token, s.Unauthenticated))
+	}
+	if s.AuthFilesDiffer {
+		lines = append(lines, describeAuthFiles(s.Servers))
+	}
+	return lines
 }
 
 // warnings returns the problems that a service can have even while it is ready.
-func (s *status) warnings() []string {
-	return slices.Concat(s.listedWarnings(), s.derivedWarnings(), differences(s.Servers), s.timeoutWarnings())
-}
-
-// timeoutWarnings returns a line for each server that would look healthy only because it was too
-// slow to list its problems.
-func (s *status) timeoutWarnings() (warnings []string) {
-	for _, server := range s.eachServer() {
+func (s *status) warnings() (warnings []string) {
+	listed := s.listed()
+	for _, entry := range listed {
+		line := fmt.Sprintf("%s; see %s in docs/troubleshooting.md", entry.Message, entry.Code)
+		if len(entry.Servers) > 0 {
+			line = strings.Join(entry.Servers, ", ") + ": " + line
+		}
+		warnings = append(warnings, line)
+	}
+	// A server lists an unreachable node only after a few seconds, and only if the node is a voter.
+	if !listed.Has(problems.NodeUnreachable) {
+		for _, node := range unreachableNodes(s.Cluster) {
+			warnings = append(warnings, fmt.Sprintf("node %s is unreachable; start or replace it before you restart another node", node))
+		}
+	}
+	warnings = slices.Concat(warnings, s.derivedWarnings(listed), differences(s.Servers))
+	for _, server := range s.Servers {
 		if server.Ready && server.reportTimedOut {
-			warnings = append(warnings, cmp.Or(server.Server, "the server")+" did not list its problems in time, so some may be missing here")
+			warnings = append(warnings, server.name()+" did not list its problems in time, so some may be missing here")
 		}
 	}
 	return warnings
 }
 
-// eachServer returns the configured servers. The only server has no name.
-func (s *status) eachServer() []serverStatus {
-	if len(s.Servers) == 0 {
-		return []serverStatus{{Ready: s.Ready, conditions: s.conditions, report: s.report, reportTimedOut: s.reportTimedOut}}
-	}
-	return s.Servers
-}
-
 // listed returns the problems that the servers list.
 func (s *status) listed() problems.Merged {
 	var views []problems.View
-	for _, server := range s.eachServer() {
+	for _, server := range s.Servers {
 		if server.report == nil {
 			continue
 		}
@@ -69,96 +68,49 @@ func (s *status) listed() problems.Merged {
 	return problems.Merge(views)
 }
 
-// isListed reports whether a problem with the given code has a line of its own.
-func (s *status) isListed(code problems.Code) bool { return s.listed().Has(code) }
-
-// listedWarnings returns a line for each problem that the servers list.
-func (s *status) listedWarnings() (warnings []string) {
-	for _, entry := range s.listed() {
-		line := fmt.Sprintf("%s; see %s in docs/troubleshooting.md", entry.Message, entry.Code)
-		if len(entry.Servers) > 0 {
-			line = strings.Join(entry.Servers, ", ") + ": " + line
-		}
-		warnings = append(warnings, line)
-	}
-	return warnings
-}
-
-// differences returns the problems that only a comparison of the servers reveals, except for their
-// auth files. It ignores servers up to 1.5.
-func differences(servers []serverStatus) []string {
-	if _, other := findSeparate(servers); other != "" {
+// unreachableNodes returns the IDs of the nodes that are probably down. It returns none if the
+// responding node has no leader or misses most nodes, because that node may itself be cut off.
+func unreachableNodes(cluster *holdfast.Cluster) (ids []string) {
+	if cluster == nil || cluster.Leader == "" {
 		return nil
 	}
-	var limits groups[int]
-	var clocks []serverStatus
+	for _, node := range cluster.Nodes {
+		if node.Role == holdfast.RoleAway {
+			ids = append(ids, node.ID)
+		}
+	}
+	if len(ids) > len(cluster.Nodes)/2 {
+		return nil
+	}
+	return ids
+}
+
+// derivedWarnings returns the problems of servers up to 1.5, which do not list them. It derives them
+// from the metrics, and omits the problems of the service that a later server has listed.
+func (s *status) derivedWarnings(listed problems.Merged) (warnings []string) {
+	servers := slices.DeleteFunc(slices.Clone(s.Servers), func(server serverStatus) bool {
+		return server.report != nil || server.conditions.store == ""
+	})
+	if len(servers) == 0 {
+		return nil
+	}
+	// Each waiter counts toward the limit with at least one key.
+	if limit := s.conditions.maxHolds; limit > 0 && s.Holds != nil && *s.Holds+*s.Waiters >= limit && !listed.Has(problems.MaxHolds) {
+		warnings = append(warnings, fmt.Sprintf("the limit of %d locks (MAX_HOLDS) is reached, so new locks are rejected; %s", limit, seeRejections))
+	}
+	if s.Ready && s.conditions.redisFull && !listed.Has(problems.RedisFull) {
+		warnings = append(warnings, "the Redis backend is full, so new locks are rejected; raise its maxmemory, or remove other data")
+	}
 	for _, server := range servers {
-		if server.report == nil {
-			continue
+		if server.conditions.storeSlow {
+			warnings = append(warnings, "the store of "+server.name()+" is slow; see docs/troubleshooting.md#locking-is-slow")
 		}
-		if server.conditions.store != "" { // the caller may read the metrics
-			limits.add(server.conditions.maxHolds, server.Server)
+		if server.conditions.peersRefused {
+			warnings = append(warnings, server.name()+" cannot open new connections to other nodes; its log says why")
 		}
-		if server.report.ClockAhead != nil {
-			clocks = append(clocks, server)
+		for _, r := range server.conditions.rejections {
+			warnings = append(warnings, fmt.Sprintf("%s rejected a request %v ago (reason %s); %s", server.name(), r.age, r.reason, seeRejections))
 		}
-	}
-	var warnings []string
-	if len(limits.keys) > 1 {
-		warnings = append(warnings, describeLimits(limits))
-	}
-	if warning := compareClocks(clocks); warning != "" {
-		warnings = append(warnings, warning)
 	}
 	return warnings
 }
-
-func describeLimits(limits groups[int]) string {
-	var parts []string
-	for _, limit := range limits.keys {
-		value := strconv.Itoa(limit)
-		if limit == 0 {
-			value = "no limit"
-		}
-		parts = append(parts, value+" on "+limits.servers(limit))
-	}
-	return "the servers have different values of MAX_HOLDS: " + strings.Join(parts, "; ") + "; see docs/troubleshooting.md#servers-have-different-limits"
-}
-
-// compareClocks returns a warning if the clocks of the given servers differ, and otherwise "". The
-// warning first names the clock that is furthest from this machine's, which is probably the wrong one.
-func compareClocks(servers []serverStatus) string {
-	if len(servers) == 0 {
-		return ""
-	}
-	byClock := func(a, b serverStatus) int { return cmp.Compare(*a.report.ClockAhead, *b.report.ClockAhead) }
-	suspect, other, relation := slices.MaxFunc(servers, byClock), slices.MinFunc(servers, byClock), "ahead of"
-	difference := *suspect.report.ClockAhead - *other.report.ClockAhead
-	if difference <= maxClockDifference {
-		return ""
-	}
-	if other.report.ClockAhead.Abs() > suspect.report.ClockAhead.Abs() {
-		suspect, other, relation = other, suspect, "behind"
-	}
-	return fmt.Sprintf("the clock of %s is %v %s the clock of %s; see docs/troubleshooting.md#servers-have-different-clocks",
-		suspect.Server, difference.Round(time.Second), relation, other.Server)
-}
-
-// groups collects the names of servers under keys. The zero value is empty.
-type groups[K comparable] struct {
-	keys    []K // in the order of their first use
-	members map[K][]string
-}
-
-func (g *groups[K]) add(key K, server string) {
-	if g.members == nil {
-		g.members = map[K][]string{}
-	}
-	if g.members[key] == nil {
-		g.keys = append(g.keys, key)
-	}
-	g.members[key] = append(g.members[key], server)
-}
-
-// servers returns the names under key, separated by commas.
-func (g *groups[K]) servers(key K) string { return strings.Join(g.members[key], ", ") }

@@ -87,6 +87,7 @@ func TestStatusCombinesTheProblemsOfAllServers(t *testing.T) {
 			names = append(names, server.URL+"/", "ABC"[i:i+1])
 		}
 		s := status{Ready: true, Servers: probeServers(t.Context(), flags)}
+		readReports(t.Context(), flags, s.Servers)
 		got := strings.NewReplacer(names...).Replace(strings.Join(s.warnings(), "\n"))
 		if !regexp.MustCompile("^" + test.want + "$").MatchString(got) {
 			t.Errorf("%s: got\n%s\nwant\n%s", name, got, test.want)

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http/httptrace"
@@ -8,69 +9,92 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/client"
 	"holdfast/cmd/holdfast/internal/connect"
-	"holdfast/cmd/holdfast/internal/output"
 	"holdfast/internal/wire/messages"
 )
 
+// serverStatus is the state of one configured server.
 type serverStatus struct {
-	Server  string `json:"server"`
+	Server  string `json:"server"`            // the URL, or "" if no other server is configured
 	Service string `json:"service,omitempty"` // the service name, if the server reports one
 	Ready   bool   `json:"ready"`
 	Problem string `json:"problem,omitempty"` // why it is not ready
 	authState
 
+	version        string
 	conditions     conditions
 	report         *connect.Report // nil if the server has not listed its problems
 	reportTimedOut bool
 }
+
+// name returns the words for the server in a sentence.
+func (s *serverStatus) name() string { return cmp.Or(s.Server, "the server") }
 
 // connectTimeout is how long a server may take to accept a connection, which allows for one lost
 // packet. The client's own, longer timeouts apply to the DNS lookup and to the response.
 var connectTimeout = 2 * time.Second // tests change it
 
 // probeServers queries each server in flags, concurrently. It returns nil if only one server is
-// configured.
+// configured, because [status.readService] asks that server the same questions.
 func probeServers(ctx context.Context, flags connect.Flags) []serverStatus {
-	servers := flags.Servers()
-	if len(servers) == 1 {
+	urls := flags.Servers()
+	if len(urls) == 1 {
 		return nil
 	}
-	states := make([]serverStatus, len(servers))
+	servers := make([]serverStatus, len(urls))
 	var probes sync.WaitGroup
-	for i, server := range servers {
-		one := onlyServer(flags, server)
-		states[i].Server = server
-		probes.Go(func() { states[i].Service = one.ServiceName(ctx, server) })
-		probes.Go(func() { states[i].authState, states[i].conditions = readMetrics(ctx, one) })
-		probes.Go(func() {
-			locks, err := one.Client()
-			if err == nil {
-				defer locks.Close()
-				err = withConnectTimeout(ctx, locks.Ready)
-			}
-			states[i].Ready = err == nil
-			if err != nil {
-				states[i].Problem = connect.Message(err)
-			}
-		})
+	for i, url := range urls {
+		server := &servers[i]
+		server.Server = url
+		probes.Go(func() { server.Service = flags.ServiceName(ctx, url) })
+		probes.Go(func() { _ = callOnce(ctx, flags, url, server.readMetrics) }) // a failure leaves the fields empty
+		probes.Go(func() { server.setReady(callOnce(ctx, flags, url, askReady)) })
 	}
 	probes.Wait()
-	for i, state := range states {
-		// A ready server may list its problems even though the request for its metrics has failed.
-		if state.authenticated || state.Ready && !state.Unauthenticated {
-			probes.Go(func() { states[i].report, states[i].reportTimedOut = readReport(ctx, flags, state.Server) })
-		}
-	}
-	probes.Wait()
-	recheckAuthFiles(ctx, flags, states)
-	return states
+	recheckAuthFiles(ctx, flags, servers)
+	return servers
 }
 
-// onlyServer returns a copy of flags that tries only the given server, and only once.
-func onlyServer(flags connect.Flags, server string) connect.Flags {
-	flags.Server, flags.Patience = []string{server}, 0
-	return flags
+func askReady(ctx context.Context, locks *client.Client) error { return locks.Ready(ctx) }
+
+// setReady records the result of a readiness check.
+func (s *serverStatus) setReady(notReady error) {
+	s.Ready = notReady == nil
+	if notReady != nil {
+		s.Problem = connect.Message(notReady)
+	}
+}
+
+// readReports asks the servers for their problems, concurrently. The servers must be in the order
+// of flags.
+func readReports(ctx context.Context, flags connect.Flags, servers []serverStatus) {
+	var requests sync.WaitGroup
+	for i, url := range flags.Servers() {
+		server := &servers[i]
+		// A ready server may list its problems even though the request for its metrics has failed.
+		if server.authenticated || server.Ready && !server.Unauthenticated {
+			requests.Go(func() {
+				err := withConnectTimeout(ctx, func(ctx context.Context) (err error) {
+					server.report, err = flags.Problems(ctx, url)
+					return err
+				})
+				server.reportTimedOut = errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errNoConnection)
+			})
+		}
+	}
+	requests.Wait()
+}
+
+// callOnce runs call with a client that tries only the server at url, and only once.
+func callOnce(ctx context.Context, flags connect.Flags, url string, call func(context.Context, *client.Client) error) error {
+	flags.Server, flags.Patience = []string{url}, 0
+	locks, err := flags.Client()
+	if err != nil {
+		return err
+	}
+	defer locks.Close()
+	return withConnectTimeout(ctx, func(ctx context.Context) error { return call(ctx, locks) })
 }
 
 var errNoConnection = errors.New(messages.NoResponse(nil, "it", "the connection timed out").Message)
@@ -99,28 +123,4 @@ func withConnectTimeout(ctx context.Context, call func(context.Context) error) e
 		return errNoConnection
 	}
 	return err
-}
-
-// findSeparate returns two servers that report different service names, or empty strings if there
-// are no such servers.
-func findSeparate(servers []serverStatus) (one, other string) {
-	var first serverStatus
-	for _, s := range servers {
-		switch {
-		case s.Service == "" || s.Service == first.Service:
-		case first.Service != "":
-			return first.Server, s.Server
-		default:
-			first = s
-		}
-	}
-	return "", ""
-}
-
-// warnIfSeparate prints a warning if the servers belong to different services and so share no
-// locks.
-func warnIfSeparate(servers []serverStatus) {
-	if one, other := findSeparate(servers); other != "" {
-		say("%s and %s do not share their locks; use servers of one cluster, or servers with the same Redis backend and prefix", output.Printable(one), output.Printable(other))
-	}
 }
