@@ -20,14 +20,8 @@ func (h *Handler) problems(x *exchange) error {
 	case h.service == nil:
 		state.NotReady = h.startingError().Message
 	}
-	list := state.Problems()
-	if x.caller != nil && x.caller.AuthorizeService(auth.Metrics) != nil {
-		list = problems.Redact(list)
-	}
-	if list == nil {
-		list = []problems.Problem{} // send [] instead of null
-	}
-	body, err := json.Marshal(problems.Response{Problems: list})
+	details := x.caller == nil || x.caller.AuthorizeService(auth.Metrics) == nil
+	body, err := json.Marshal(state.Response(details))
 	x.out = append(x.out, body...)
 	return err
 }

@@ -77,12 +77,22 @@ func asBrokenLink(problem Problem) Problem {
 	return Problem{NodeUnreachable, reword(problem.Message), reword(problem.public)}
 }
 
-// Equal reports whether p and other describe the same problem.
+// Equal reports whether p and other describe the same problem. It ignores the times and counts in
+// the messages about rejections and lockouts, which differ from server to server.
 func (p Problem) Equal(other Problem) bool {
-	return p.Code == other.Code && p.Message == other.Message
+	switch {
+	case p.Code != other.Code:
+		return false
+	case p.Code == Unauthenticated || p.Code == Forbidden:
+		return true
+	case strings.HasPrefix(p.Message, rejectedRequest):
+		return strings.HasPrefix(other.Message, rejectedRequest)
+	}
+	return p.Message == other.Message
 }
 
-// Add records that the given servers have problem. It ignores empty names.
+// Add records that the given servers have problem. It ignores empty names. If m already
+// contains the problem, it keeps the earlier message.
 func (m *Merged) Add(problem Problem, servers ...string) {
 	i := slices.IndexFunc(*m, func(e Entry) bool { return e.Equal(problem) })
 	if i < 0 {

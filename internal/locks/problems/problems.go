@@ -57,7 +57,30 @@ type Problem struct {
 
 // Response is the body of a response from GET /problems.
 type Response struct {
-	Problems []Problem `json:"problems"`
+	Problems []Problem `json:"problems"`          // those of the responding server
+	Cluster  *Cluster  `json:"cluster,omitempty"` // only from cluster nodes later than 1.6
+
+	// SharedBackend is true if other servers may share this server's Redis backend. Their problems
+	// are unknown.
+	SharedBackend bool `json:"shared_backend,omitempty"`
+}
+
+// Response returns the body for a caller who may see the details, or who may not.
+func (s *State) Response(details bool) Response {
+	r := Response{Problems: s.Problems(), SharedBackend: s.SharedBackend}
+	if s.Node != "" {
+		r.Cluster = s.cluster(r.Problems)
+	}
+	if !details {
+		r.Problems = Redact(r.Problems)
+		if r.Cluster != nil {
+			r.Cluster.redact()
+		}
+	}
+	if r.Problems == nil {
+		r.Problems = []Problem{} // send [] instead of null
+	}
+	return r
 }
 
 // plain returns a problem whose message anyone may read.

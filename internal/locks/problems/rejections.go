@@ -14,6 +14,9 @@ const RecentRejection = time.Minute
 // clients retry these requests, and every rolling restart causes some.
 const leaderChange = 10 * time.Second
 
+// rejectedRequest starts the message about a rejection.
+const rejectedRequest = "the server rejected a request"
+
 // causes completes the sentence "the server rejected a request because" for each reason.
 var causes = map[rejections.Reason]string{
 	rejections.MaxHolds:                 "the service held too many locks (MAX_HOLDS)",
@@ -42,7 +45,7 @@ func (s *State) rejectionProblems() (list []Problem) {
 		case r.Reason == rejections.MaxHolds && s.tableIsFull(): // already listed
 		case r.Reason == rejections.Unavailable && s.Clustered && r.Lasted < leaderChange:
 		default:
-			message := fmt.Sprintf("the server rejected a request %v ago because %s", r.Age.Truncate(time.Second), causes[r.Reason])
+			message := fmt.Sprintf("%s %v ago because %s", rejectedRequest, r.Age.Truncate(time.Second), causes[r.Reason])
 			list = append(list, plain(Code(r.Reason), message))
 		}
 	}

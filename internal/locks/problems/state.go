@@ -19,8 +19,12 @@ type State struct {
 	Nodes               []holdfast.Node // the members, of which only ID and Problem are used
 	PeerConnectionsFail bool            // new connections to other nodes fail
 
-	RedisFull bool
-	StoreSlow bool
+	Node  string // the ID of this node, or "" if the server is not a cluster node
+	Peers []Peer // the other members; they affect only Response.Cluster
+
+	SharedBackend bool // the store is the Redis backend
+	RedisFull     bool
+	StoreSlow     bool
 
 	MaxHolds int            // this server's limit; zero means none
 	Count    holdfast.Count // the size of the lock table; zero if unknown

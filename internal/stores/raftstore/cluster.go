@@ -106,10 +106,14 @@ func (s *Store) handlePeerRequest(q peers.Request) peers.Response {
 	}
 	switch q.Op {
 	case peers.OpState:
-		return peers.Response{
+		r := peers.Response{
 			API: s.options.Node.API, Applied: s.raft.AppliedIndex(), Last: s.raft.LastIndex(), Level: s.knownLevel(),
 			DiskProblem: s.diskProblem(),
 		}
+		if q.Problems {
+			r.Problems = s.ownProblems()
+		}
+		return r
 	case peers.OpJoin:
 		return s.members.admit(q)
 	case peers.OpMember:

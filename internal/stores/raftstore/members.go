@@ -86,14 +86,18 @@ func (b *byMember[T]) update(ctx context.Context, members []raft.Server, newValu
 // the same order. The response is nil for each member that failed or did not respond within a
 // second.
 func (m *membership) queryStates(ctx context.Context, members []raft.Server) []*peers.Response {
+	return m.query(ctx, members, peers.Request{Op: peers.OpState})
+}
+
+// query is like queryStates, but sends the given state request to the other nodes.
+func (m *membership) query(ctx context.Context, members []raft.Server, request peers.Request) []*peers.Response {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	replies := make([]*peers.Response, len(members))
-	request := peers.Request{Op: peers.OpState}
 	var asked sync.WaitGroup
 	for i, member := range members {
 		if string(member.ID) == m.identity.ID {
-			if own := m.store.handlePeerRequest(request); own.Error == "" {
+			if own := m.store.handlePeerRequest(peers.Request{Op: peers.OpState}); own.Error == "" {
 				replies[i] = &own
 			}
 			continue

@@ -23,6 +23,9 @@ const (
 	// reuseTime is how long the other nodes' replies and the certificates' dates are reused. However
 	// many clients read the problems, they then cause little traffic and file access.
 	reuseTime = 2 * time.Second
+
+	// maxReuseTime is the age above which such a result is not even used while it is being updated.
+	maxReuseTime = 5 * time.Second
 )
 
 // health collects the state from which package problems derives the server's problems. It is safe
@@ -35,7 +38,7 @@ type health struct {
 	expiries   *certExpiries
 	watched    []watchedFiles
 
-	nodes        reused[[]holdfast.Node]
+	nodes        reused[raftstore.Health]
 	certificates reused[map[string]certs.Expiry]
 }
 
@@ -44,30 +47,70 @@ type reused[T any] struct {
 	mu       sync.Mutex
 	value    T
 	updated  time.Time
-	querying bool
+	querying chan struct{} // nil unless a query is running, and closed when it ends
 }
 
 // get returns the value, and first updates it with query if it is older than reuseTime. While one
 // reader runs the query, the others get the previous value. If they waited, they would occupy the few
-// connections that a server at its connection limit keeps for renewals.
+// connections that a server at its connection limit keeps for renewals. They wait, briefly, only if
+// nobody has read the value for a while, because an old value could hide a problem.
 func (r *reused[T]) get(query func() T) T {
 	r.mu.Lock()
-	if r.querying || time.Since(r.updated) <= reuseTime {
-		defer r.mu.Unlock()
-		return r.value
-	}
-	r.querying = true
-	r.mu.Unlock()
-
-	value := query()
-	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.value, r.updated, r.querying = value, time.Now(), false
-	return value
+	switch age := time.Since(r.updated); {
+	case age <= reuseTime:
+	case r.querying == nil:
+		r.querying = make(chan struct{})
+		r.mu.Unlock()
+		value := query()
+		r.mu.Lock()
+		close(r.querying)
+		r.value, r.updated, r.querying = value, time.Now(), nil
+	case age > maxReuseTime:
+		ended := r.querying
+		r.mu.Unlock()
+		select {
+		case <-ended:
+		case <-time.After(2 * storeQueryTimeout): // a query of the file system has no timeout
+		}
+		r.mu.Lock()
+	}
+	return r.value
+}
+
+// shareWithPeers makes a cluster node report its problems when another node asks.
+func (h *health) shareWithPeers() {
+	if node := h.node(); node != nil {
+		node.ReportProblems(func(ctx context.Context) []problems.Problem {
+			s := h.ownState(ctx)
+			return s.Problems()
+		})
+	}
+}
+
+// node returns the store if it is a cluster node, and otherwise nil.
+func (h *health) node() *raftstore.Store {
+	node, _ := h.store.cluster.(*raftstore.Store)
+	return node
 }
 
 // state returns the server's current state. It omits what it cannot find out while the store is down.
 func (h *health) state(ctx context.Context) problems.State {
+	s := h.ownState(ctx)
+	if node := h.node(); node != nil {
+		members := h.nodes.get(func() raftstore.Health {
+			// Other readers share the result, so the query does not use this reader's context.
+			ctx, cancel := context.WithTimeout(context.Background(), storeQueryTimeout)
+			defer cancel()
+			return node.QueryHealth(ctx)
+		})
+		s.Node, s.Nodes, s.Peers = node.NodeID(), members.Disks, members.Peers
+	}
+	return s
+}
+
+// ownState returns the part of the state that the server knows without asking another node.
+func (h *health) ownState(ctx context.Context) problems.State {
 	s := problems.State{
 		NotReady: whyNotReady(ctx, h.store.ready), StoreSlow: h.slow.Load(), MaxHolds: h.maxHolds,
 		Rejections: h.rejections.Stats(), Lockouts: h.rejections.Lockouts(),
@@ -78,10 +121,10 @@ func (h *health) state(ctx context.Context) problems.State {
 	switch backend := h.store.backend.(type) {
 	case *raftstore.Store:
 		if h.store.cluster != nil {
-			h.addCluster(&s, backend)
+			addRaft(&s, backend)
 		}
 	case *redisstore.Store:
-		s.RedisFull = backend.RedisStats().Full
+		s.SharedBackend, s.RedisFull = true, backend.RedisStats().Full
 	}
 	h.addFiles(&s)
 	return s
@@ -98,23 +141,12 @@ func (h *health) count(ctx context.Context) holdfast.Count {
 	return count
 }
 
-func (h *health) addCluster(s *problems.State, node *raftstore.Store) {
+func addRaft(s *problems.State, node *raftstore.Store) {
 	raft := node.RaftStats()
 	s.Clustered, s.Follower, s.PeerConnectionsFail = true, !raft.Leader, raft.Refused
 	for _, voter := range raft.Unreachable {
 		s.Unreachable = append(s.Unreachable, voter.Node)
 	}
-
-	s.Nodes = h.nodes.get(func() []holdfast.Node {
-		// Other readers share the result, so the query does not use this reader's context.
-		ctx, cancel := context.WithTimeout(context.Background(), storeQueryTimeout)
-		defer cancel()
-		cluster, err := node.Cluster(ctx)
-		if err != nil {
-			return nil
-		}
-		return cluster.Nodes
-	})
 }
 
 func (h *health) addFiles(s *problems.State) {

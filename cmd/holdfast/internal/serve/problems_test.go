@@ -86,6 +86,27 @@ func TestReadersOfTheProblemsDoNotQueueBehindASlowQuery(t *testing.T) {
 	})
 }
 
+func TestReaderOfTheProblemsGetsNoOutdatedResult(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var queries reused[int]
+		count := 0
+		query := func() int {
+			time.Sleep(storeQueryTimeout)
+			count++
+			return count
+		}
+		for want := 1; want <= 2; want++ {
+			go queries.get(query)
+			time.Sleep(time.Millisecond)
+			began := time.Now()
+			if got, took := queries.get(query), time.Since(began); got != want || took > storeQueryTimeout {
+				t.Errorf("got result %d after %v, want result %d within %v", got, took, want, storeQueryTimeout)
+			}
+			time.Sleep(time.Hour)
+		}
+	})
+}
+
 func TestEveryFailedReloadIsAProblemUntilItIsFixed(t *testing.T) {
 	authority, err := certs.NewCA("test", time.Now(), time.Hour)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast"
+	"holdfast/internal/locks/problems"
 	"holdfast/internal/locks/table"
 )
 
@@ -36,6 +37,8 @@ type Request struct {
 	Note   string           `json:"note,omitempty"`   // release: if set, the note that the hold must have
 
 	Term uint64 `json:"term,omitempty"` // revoke: the sender's last term as leader
+
+	Problems bool `json:"problems,omitempty"` // state: also report the node's problems
 
 	Sender slog.Attr `json:"-"` // set by the receiver, for the audit log
 }
@@ -77,6 +80,10 @@ type Response struct {
 	Level table.Level `json:"level,omitempty"` // state: the highest table level that the node supports
 
 	DiskProblem string `json:"disk_problem,omitempty"` // state: why the node cannot write to its disk
+
+	// Problems is set if the state request has asked for it. It is nil for nodes up to 1.6, and empty
+	// for a healthy node.
+	Problems []problems.Relayed `json:"problems,omitzero"`
 }
 
 const maxMessageSize = 64 << 10 // limit for a request or response, in bytes
