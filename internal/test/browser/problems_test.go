@@ -59,3 +59,34 @@ func TestBannerDisappearsIfTheServerListsNoProblems(t *testing.T) {
 	p.want(`document.getElementById("problems").checkVisibility()`, "false")
 	p.wantText(`document.getElementById("state").innerText`, "Live")
 }
+
+func TestNoteSaysWhoseProblemsAreUnknown(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	s.state.Store(&problems.State{SharedBackend: true})
+	p := s.browse(desktop).waitLive()
+	p.wantShown("unchecked", "the problems of one server")
+	p.want(`document.getElementById("problems").checkVisibility()`, "false")
+	p.want(contrast, `""`)
+
+	const markup = "<img src=x onerror=ran(1)>"
+	s.state.Store(&problems.State{Node: markup, Peers: []problems.Peer{{ID: "n2", Responded: true}, {ID: "n3"}}})
+	p.wantShown("unchecked", "Node n2 is too old", "Node n3 did not respond to node "+markup)
+	p.wantText(`document.getElementById("state").innerText`, "Live")
+
+	slow := problems.State{StoreSlow: true}
+	s.state.Store(&problems.State{Node: markup, StoreSlow: true, Peers: []problems.Peer{{ID: "n2", Responded: true, Problems: problems.Relay(slow.Problems())}}})
+	p.wantShown("problems", "store_slow nodes "+markup+", n2: the store is slow")
+	p.wantText(`document.getElementById("state").innerText`, "1 problem")
+	p.want(`document.getElementById("unchecked").checkVisibility()`, "false")
+}
+
+func TestOnlyALargeLagIsColored(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	p := serve(t, answering(`{"cluster":"c","id":"n1","leader":"n1","term":4,"applied":9000,"nodes":[{"id":"n1","peer":"a:1","role":"leader","lag":0},
+		{"id":"n2","peer":"b:1","role":"follower","lag":12},{"id":"n3","peer":"c:1","role":"follower","lag":5000}]}`)).browse(desktop).waitLive()
+	p.wantShown("cluster", "12 entries behind", "5,000 entries behind")
+	p.wantText(`[...document.querySelectorAll(".node .lag")].map((lag) => "behind" in lag.dataset).join()`, "false,false,true")
+}

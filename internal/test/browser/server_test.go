@@ -26,6 +26,7 @@ type testServer struct {
 	address string                          // unchanged by a restart
 	wrap    func(http.Handler) http.Handler // can intercept requests
 	down    func()
+	secure  bool                            // the server uses TLS, with a certificate that the browser cannot verify
 	state   *atomic.Pointer[problems.State] // holds nil while the server has no problems
 }
 
@@ -71,7 +72,12 @@ func (s *testServer) currentState(context.Context) problems.State {
 	return *cmp.Or(s.state.Load(), &problems.State{})
 }
 
-func (s *testServer) url(path string) string { return "http://" + s.address + path }
+func (s *testServer) url(path string) string {
+	if s.secure {
+		return "https://" + s.address + path
+	}
+	return "http://" + s.address + path
+}
 
 type fields map[string]any
 

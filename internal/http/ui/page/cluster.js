@@ -5,6 +5,7 @@ import { $, h, mark, reconcile, say } from "./dom.js";
 import { count, number } from "./format.js";
 
 const EVERY = 2_000; // ms
+const LARGE_LAG = 1_000; // log entries; a healthy follower is often a few entries behind
 
 /** Polls the state of the cluster. onHealth receives its problem as { level, text }, or undefined if there is none. */
 export async function start(onHealth) {
@@ -40,7 +41,7 @@ function draw({ id, leader, term, applied, nodes, problem }) {
     mark(element, "role", node.role);
     say(name, node.id);
     say(role, node.role === "away" ? "unreachable" : node.role);
-    mark(lag, "behind", node.lag > 0 || Boolean(node.problem));
+    mark(lag, "behind", node.lag > LARGE_LAG || Boolean(node.problem));
     say(lag, node.role === "away" ? "" : node.problem ? "disk failure" : node.lag > 0 ? `${count(node.lag, "entry", "entries")} behind` : "up to date");
     say(api, node.api ?? node.peer);
   });

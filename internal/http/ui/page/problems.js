@@ -1,4 +1,4 @@
-// The banner that lists the server's current problems.
+// The banner that lists the current problems of the server, or of all nodes of its cluster.
 
 import { ask } from "./ask.js";
 import { $, h, reconcile, say } from "./dom.js";
@@ -6,18 +6,22 @@ import { count } from "./format.js";
 
 const EVERY = 5_000; // ms
 
-/** @typedef {{ code: string, message: string }} Problem */
+/** @typedef {{ code: string, message: string, nodes?: string[] }} Problem */
+/** @typedef {{ node?: string, problems: Problem[], unchecked?: { node?: string, reason: string }[] }} Cluster */
+/** @typedef {{ problems: Problem[], cluster?: Cluster, shared_backend?: boolean }} Report */
 
 /**
- * Polls the server's problems, and shows them above every view.
+ * Polls the problems, and shows them above every view.
  * @param {(health: { level: string, text: string } | undefined) => void} onHealth Receives the status for the header, if there is a problem.
  * @returns {Promise<never>}
  */
 export async function start(onHealth) {
   for (;;) {
-    const problems = document.hidden ? undefined : await read();
-    if (problems) {
+    const report = document.hidden ? undefined : await read();
+    if (report) {
+      const { problems } = report.cluster ?? report;
       draw(problems);
+      drawUnchecked(report);
       onHealth(problems.length > 0 ? { level: "degraded", text: count(problems.length, "problem") } : undefined);
     }
     await new Promise((resolve) => setTimeout(resolve, EVERY));
@@ -25,14 +29,15 @@ export async function start(onHealth) {
 }
 
 /**
- * Returns the server's problems, or undefined if the request has failed. The previous list then stays, like all other data.
- * @returns {Promise<Problem[] | undefined>}
+ * Returns the server's report, or undefined if the request has failed. The previous list then stays, like all other data.
+ * @returns {Promise<Report | undefined>}
  */
 async function read() {
   try {
-    return (await ask("GET", "problems")).problems;
+    const report = await ask("GET", "problems");
+    return report.problems ? report : undefined;
   } catch (error) {
-    return error.status === 404 ? [] : undefined; // servers up to 1.5 lack the route
+    return error.status === 404 ? { problems: [] } : undefined; // servers up to 1.5 lack the route
   }
 }
 
@@ -40,13 +45,31 @@ async function read() {
 function draw(problems) {
   $("problems").hidden = problems.length === 0;
   const numbered = problems.map((problem, i) => ({ ...problem, i })); // several problems can have one code
-  reconcile($("problem-list"), numbered, ({ i }) => i, makeItem, (item, { code, message }) => {
-    say(item.firstElementChild, code);
-    say(item.lastElementChild, message);
+  reconcile($("problem-list"), numbered, ({ i }) => i, makeItem, (item, { code, message, nodes = [] }) => {
+    const [codeElement, nodesElement, messageElement] = item.children;
+    say(codeElement, code);
+    say(nodesElement, nodes.length > 0 ? `${nodes.length > 1 ? "nodes" : "node"} ${nodes.join(", ")}: ` : "");
+    say(messageElement, message);
   });
 }
 
 /** @returns {HTMLElement} */
 function makeItem() {
-  return h("li", {}, h("code", { translate: false }), " ", h("bdi", { translate: false }));
+  return h("li", {}, h("code", { translate: false }), " ", h("b", { translate: false }), h("bdi", { translate: false }));
+}
+
+/**
+ * Says whose problems are missing from the banner. The note also appears while there is no banner.
+ * @param {Report} report
+ */
+function drawUnchecked({ cluster, shared_backend }) {
+  const sentences = (cluster?.unchecked ?? []).map(({ node, reason }) => {
+    const name = node ? `Node ${node}` : "A node";
+    return reason === "too_old"
+      ? `${name} is too old to report its problems here.`
+      : `${name} did not respond to ${cluster.node ? `node ${cluster.node}` : "this server"}, so its problems are unknown.`;
+  });
+  if (shared_backend) sentences.push("This page shows the problems of one server. Other servers that share its Redis backend are not checked.");
+  $("unchecked").hidden = sentences.length === 0;
+  say($("unchecked"), [...new Set(sentences)].join(" "));
 }
