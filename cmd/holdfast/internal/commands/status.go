@@ -12,6 +12,7 @@ import (
 
 // Status implements "holdfast status".
 type Status struct {
+	Check bool `help:"Print only the problems, and fail if there are any or if the check is incomplete."`
 	output.TableFlags
 	connect.JSONFlags
 }
@@ -19,9 +20,9 @@ type Status struct {
 func (Status) Help() string {
 	return `Prints the server's version, store and readiness, the numbers of locks and waiting
 requests, the request that has waited longest, and the cluster's nodes. A "problem" line
-reports each problem that a server lists, such as a node that is down, rejected requests
-or a certificate that expires soon. The output omits details that your access token has
-no permission to read, and says so if the token is not valid.
+reports each problem of the server or of any node in its cluster, such as a node that is
+down, rejected requests or a certificate that expires soon. An "unchecked" line says whose
+problems are unknown. For failed jobs, use "holdfast jobs".
 
 Each server is tried once, and the exit status is 69 if none is ready. If several servers
 are given, the output also shows which of them are ready, and warns if they do not share
@@ -29,9 +30,15 @@ their locks, or differ in their auth files, their --max-holds or their clocks. T
 store, the limits, the auth files and the details of problems, your access token needs
 the "metrics" permission.
 
+With --check, the command prints nothing if all is well. Otherwise, the exit status is 1
+for a problem, 70 for an invalid token, and 69 if no server is ready or a node could not
+be checked. The check waits up to --patience for a node that is unreachable or not ready.
+With the Redis backend, it covers only the given servers.
+
 Examples:
 
     holdfast status
+    holdfast status --check
     holdfast status --server http://10.0.0.7:3000,http://10.0.0.8:3000`
 }
 
@@ -50,8 +57,9 @@ type status struct {
 	Unauthenticated string `json:"unauthenticated,omitempty"` // why the caller's credentials were rejected
 	AuthFilesDiffer bool   `json:"auth_files_differ,omitempty"`
 
-	Store    string   `json:"store,omitempty"`    // as in --store
-	Warnings []string `json:"warnings,omitempty"` // see status.warnings
+	Store     string   `json:"store,omitempty"`     // as in --store
+	Warnings  []string `json:"warnings,omitempty"`  // see status.warnings
+	Unchecked []string `json:"unchecked,omitempty"` // the servers whose problems are unknown
 
 	conditions conditions
 	single     bool // the server is not a cluster node
@@ -87,10 +95,16 @@ type oldestWaiter struct {
 }
 
 func (c *Status) Run() error {
+	patience := c.Patience
 	c.Patience = 0 // do not retry, because "not ready" is a result to report
 	return c.Flags.Call(func(ctx context.Context, locks *client.Client) error {
+		if c.Check {
+			return c.check(ctx, locks, patience)
+		}
 		s, notReady := readStatus(ctx, c.Flags, locks)
-		warnIfSeparate(s.Servers)
+		if warning := describeSeparate(s.Servers); warning != "" {
+			say("%s", warning)
+		}
 		if refusal := holdfast.ErrorCode(notReady); notReady != nil && refusal != holdfast.CodeUnavailable {
 			return notReady
 		}
@@ -118,7 +132,10 @@ func readStatus(ctx context.Context, flags connect.Flags, locks *client.Client) 
 	}
 	readReports(ctx, flags, s.Servers)
 	s.AuthFilesDiffer = authFilesDiffer(s.Servers)
-	s.Warnings = s.warnings()
+	s.Warnings, s.Unchecked = s.warnings(), s.uncheckedNodes()
+	if s.showsOneRedisServer() {
+		s.Unchecked = append(s.Unchecked, oneRedisServer)
+	}
 	return s, notReady
 }
 

@@ -30,12 +30,14 @@ func findSeparate(servers []serverStatus) (one, other string) {
 	return "", ""
 }
 
-// warnIfSeparate prints a warning if the servers belong to different services and so share no
-// locks.
-func warnIfSeparate(servers []serverStatus) {
-	if one, other := findSeparate(servers); other != "" {
-		say("%s and %s do not share their locks; use servers of one cluster, or servers with the same Redis backend and prefix", output.Printable(one), output.Printable(other))
+// describeSeparate returns a warning if the servers belong to different services and so share no
+// locks, and otherwise "".
+func describeSeparate(servers []serverStatus) string {
+	one, other := findSeparate(servers)
+	if other == "" {
+		return ""
 	}
+	return fmt.Sprintf("%s and %s do not share their locks; use servers of one cluster, or servers with the same Redis backend and prefix", output.Printable(one), output.Printable(other))
 }
 
 // differences returns the problems that only a comparison of the servers reveals, except for their

@@ -17,7 +17,7 @@ const problemsTimeout = 5 * time.Second
 
 // Report is what a server says about its health.
 type Report struct {
-	Problems []problems.Problem
+	problems.Response
 
 	// ClockAhead is how far the server's clock is ahead of this machine's, to within a few seconds.
 	// It is nil if the response has no date.
@@ -52,7 +52,7 @@ func (a *Flags) Problems(ctx context.Context, server string) (*Report, error) {
 	if err != nil || response.StatusCode != http.StatusOK || body.Problems == nil {
 		return nil, fmt.Errorf("the response (%s) is not a list of problems", response.Status)
 	}
-	report := &Report{Problems: body.Problems}
+	report := &Report{Response: body}
 	if date, err := http.ParseTime(response.Header.Get("Date")); err == nil {
 		report.ClockAhead = new(time.Until(date))
 	}
