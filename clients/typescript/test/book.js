@@ -18,5 +18,11 @@ function examplesOf(page) {
 /** The examples of README.md, which are only compiled. */
 export const readme = examplesOf(join(client, "README.md"));
 
-/** The examples of docs/typescript.md, which are also run. */
-export const book = examplesOf(join(client, "../../docs/typescript.md"));
+/** The node-cron example of docs/jobs-in-applications.md, which scheduler-example.test.js runs. */
+export const [scheduler] = examplesOf(join(client, "../../docs/jobs-in-applications.md"));
+
+/** The examples of docs/typescript.md, which book.test.js runs. */
+export const guide = examplesOf(join(client, "../../docs/typescript.md"));
+
+/** The examples of the manual, which are compiled and run. */
+export const book = [...guide, scheduler];

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { suite, test } from "node:test";
-import { book, directory } from "./book.js";
+import { directory, guide } from "./book.js";
 import { skip, startPostgres } from "./postgres.js";
 import { timeout, serve } from "./server.js";
 
@@ -27,7 +27,7 @@ async function run(file, env, leads) {
 }
 
 suite("docs/typescript.md", { timeout: 240_000 }, () => {
-  for (const { name, code, output = "" } of book) {
+  for (const { name, code, output = "" } of guide) {
     const database = code.includes('from "pg"');
     test(name, { skip: database && skip }, async (t) => {
       const { url } = await serve(t);
