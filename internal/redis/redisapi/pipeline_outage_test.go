@@ -12,7 +12,6 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
-	"holdfast/internal/stores/redisstore"
 	"holdfast/internal/test/needs"
 	"holdfast/internal/test/redistest"
 )
@@ -288,12 +287,7 @@ func TestOrdinaryErrorsDoNotStopAPipeline(t *testing.T) {
 
 func TestFullRedisServesRenewalsAndReleasesBehindARejectedWrite(t *testing.T) {
 	backend := redistest.Start(t)
-	store, err := redisstore.New(t.Context(), redisstore.Options{URL: backend.URL(), Timeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { store.Close() })
-	c := dial(t, serve(t, store, Options{}))
+	c := dial(t, serve(t, newOverRedis(t, backend), Options{}))
 	c.expect("SET job me NX PX 60000", "+OK")
 	backend.Do("CONFIG", "SET", "maxmemory", "1")
 	got := c.sendAll("SET result 1 PX 60000", "MSET a 1 b 2", "PEXPIRE job 90000", "DEL job")

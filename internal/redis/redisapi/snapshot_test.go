@@ -5,23 +5,14 @@ import (
 	"testing"
 
 	"holdfast/internal/locks/storeapi"
-	"holdfast/internal/stores/redisstore"
 	"holdfast/internal/test/redistest"
 )
 
 // A client that reads two keys, between which another client moves a lock all the time, always sees it under one of them.
 func TestSeveralKeysAreReadAtOneMoment(t *testing.T) {
 	redis := redistest.Start(t)
-	overRedis := func() storeapi.Store {
-		store, err := redisstore.New(t.Context(), redisstore.Options{URL: "redis://" + redis.Addr()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { store.Close() })
-		return store
-	}
 	memory := newMemory(t)
-	for name, services := range map[string][2]storeapi.Store{"memory": {memory, memory}, "Redis": {overRedis(), overRedis()}} {
+	for name, services := range map[string][2]storeapi.Store{"memory": {memory, memory}, "Redis": {newOverRedis(t, redis), newOverRedis(t, redis)}} {
 		t.Run(name, func(t *testing.T) {
 			mover, reader := dial(t, serve(t, services[0], Options{})), dial(t, serve(t, services[1], Options{}))
 			mover.expect("SET a 1 NX PX 60000", "+OK")

@@ -7,8 +7,6 @@ import (
 
 	"holdfast"
 	"holdfast/internal/locks/storeapi"
-	"holdfast/internal/stores/raftstore"
-	"holdfast/internal/stores/redisstore"
 	"holdfast/internal/test/redistest"
 )
 
@@ -32,24 +30,12 @@ func (s *overtaken) Transact(ctx context.Context, t storeapi.Transaction) (store
 // twoServers returns the stores of two servers of one service.
 var twoServers = map[string]func(t *testing.T) (one, other storeapi.Store){
 	"disk": func(t *testing.T) (one, other storeapi.Store) {
-		store, err := raftstore.Open(t.Context(), raftstore.Options{Dir: t.TempDir()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { store.Close() })
+		store := newDisk(t)
 		return store, store
 	},
 	"Redis": func(t *testing.T) (one, other storeapi.Store) {
-		url := "redis://" + redistest.Start(t).Addr()
-		open := func() storeapi.Store {
-			store, err := redisstore.New(t.Context(), redisstore.Options{URL: url})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { store.Close() })
-			return store
-		}
-		return open(), open()
+		backend := redistest.Start(t)
+		return newOverRedis(t, backend), newOverRedis(t, backend)
 	},
 }
 

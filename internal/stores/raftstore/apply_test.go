@@ -118,7 +118,7 @@ func TestUnreadableEntryStopsStart(t *testing.T) {
 	if err = errors.Join(err, kept.Close()); err != nil {
 		t.Fatal(err)
 	}
-	s, err := Open(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	s, err := openStore(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	if err == nil {
 		s.Close()
 	}

@@ -212,7 +212,7 @@ func TestUnfinishedRestoreIsNotServed(t *testing.T) {
 		t.Fatal("restored")
 	}
 	options.openStorage = nil
-	if s, err := Open(t.Context(), options); err == nil || !strings.Contains(err.Error(), "was not finished") {
+	if s, err := openStore(t.Context(), options); err == nil || !strings.Contains(err.Error(), "was not finished") {
 		if err == nil {
 			s.Close()
 		}

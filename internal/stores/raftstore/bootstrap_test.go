@@ -21,7 +21,7 @@ import (
 // refusesStart checks that starting the node fails with an error that contains reason.
 func (n *node) refusesStart(reason string) {
 	n.t.Helper()
-	s, err := Open(n.t.Context(), n.options)
+	s, err := openStore(n.t.Context(), n.options)
 	if err == nil {
 		s.Close()
 		n.t.Fatalf("node %s has started, want the error: %s", n.options.Node.ID, reason)
@@ -216,7 +216,7 @@ func TestBootstrapWaitsFiveElectionTimeouts(t *testing.T) {
 				}
 			}()
 			began := time.Now()
-			s, err := Open(t.Context(), options)
+			s, err := openStore(t.Context(), options)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -233,7 +233,7 @@ func TestBootstrapWaitEndsWithContext(t *testing.T) {
 	n.options.Node.bootstrapWaitOverride = time.Hour
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(10*time.Millisecond, cancel)
-	if s, err := Open(ctx, n.options); !errors.Is(err, context.Canceled) {
+	if s, err := openStore(ctx, n.options); !errors.Is(err, context.Canceled) {
 		if err == nil {
 			s.Close()
 		}

@@ -39,7 +39,7 @@ func newNode(t testing.TB, id, dir string, join ...*node) *node {
 	needs.Integration(t)
 	n := &node{t: t, url: "http://" + freeport.Address(t)}
 	n.options = Options{
-		Dir: dir, Logger: slog.New(slog.DiscardHandler), GracePeriod: 500 * time.Millisecond,
+		Dir: dir, Logger: slog.New(slog.DiscardHandler), Timeout: longTimeout, GracePeriod: 500 * time.Millisecond,
 		Node: &Node{
 			ID: id, PeerAddr: freeport.Address(t), API: n.url, ElectionTimeout: time.Second, // the machine may be busy
 			Serve: serveLeading, network: &cable{}, bootstrapWaitOverride: time.Millisecond,
@@ -169,7 +169,7 @@ func (s serving) stop() {
 // start opens the node and serves its API.
 func (n *node) start() *node {
 	n.t.Helper()
-	store, err := Open(n.t.Context(), n.options)
+	store, err := openStore(n.t.Context(), n.options)
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 // workUntilKilled locks and unlocks in a loop and prints each step: "lock" after a grant,
 // "unlocking" before sending an unlock, and "unlocked" after its response.
 func workUntilKilled(dir string) {
-	s, err := Open(context.Background(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	s, err := openStore(context.Background(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

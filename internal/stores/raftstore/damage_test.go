@@ -22,7 +22,7 @@ func wantDamaged(t *testing.T, dir, what string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	s, err := Open(ctx, Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	s, err := openStore(ctx, Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	if err == nil {
 		s.Close()
 	}
@@ -107,7 +107,7 @@ func TestLogWithoutItsMetadataIsNotBegunAnew(t *testing.T) {
 func TestHoleBetweenSnapshotAndLogStopsStart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	s, err := Open(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), SnapshotEvery: 8})
+	s, err := openStore(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), SnapshotEvery: 8})
 	if err != nil {
 		t.Fatal(err)
 	}

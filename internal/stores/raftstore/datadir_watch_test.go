@@ -28,7 +28,7 @@ func TestServerWithoutItsDirectoryGrantsNothingNew(t *testing.T) {
 	t.Parallel()
 	var log logtest.Log
 	dir := filepath.Join(t.TempDir(), "data")
-	s, err := Open(t.Context(), Options{Dir: dir, Logger: slog.New(slog.NewTextHandler(&log, nil)), GracePeriod: time.Hour})
+	s, err := openStore(t.Context(), Options{Dir: dir, Logger: slog.New(slog.NewTextHandler(&log, nil)), GracePeriod: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,8 @@ func TestServerWithoutItsDirectoryGrantsNothingNew(t *testing.T) {
 // A majority must have each change on disk. So when one node has no directory, and another one is away, nothing is granted.
 func TestNodeWithoutItsDirectoryCountsForNoMajority(t *testing.T) {
 	t.Parallel()
-	nodes := cluster(t, "a", "b", "c")
+	// The lock without a majority fails only when the timeout has passed.
+	nodes := clusterWith(t, func(o *Options) { o.Timeout = shortTimeout }, "a", "b", "c")
 	gone, others := leaderOf(t, nodes)
 	removeDir(t, gone.options.Dir)
 	eventually(t, func() bool { return gone.Ready(t.Context()) != nil })

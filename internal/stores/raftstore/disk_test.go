@@ -127,7 +127,7 @@ func (l tornLog) check(t *testing.T, what string, data []byte) {
 		t.Fatal(err)
 	}
 	var said logtest.Log
-	s, err := Open(t.Context(), Options{Dir: to, Logger: slog.New(slog.NewTextHandler(&said, nil))})
+	s, err := openStore(t.Context(), Options{Dir: to, Logger: slog.New(slog.NewTextHandler(&said, nil))})
 	if err != nil {
 		t.Fatalf("without %s: %v", what, err)
 	}
@@ -151,7 +151,7 @@ func TestWholeLogIsNotReportedAsTorn(t *testing.T) {
 	t.Parallel()
 	dir, _ := made(t, 5)
 	var said logtest.Log
-	s, err := Open(t.Context(), Options{Dir: dir, Logger: slog.New(slog.NewTextHandler(&said, nil))})
+	s, err := openStore(t.Context(), Options{Dir: dir, Logger: slog.New(slog.NewTextHandler(&said, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +173,7 @@ func TestDamagedEntryStopsStart(t *testing.T) {
 	if err := os.WriteFile(name, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err = Open(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	_, err = openStore(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	if err == nil || !strings.Contains(err.Error(), "restore a backup") {
 		t.Fatalf("opened over a damaged log: %v", err)
 	}
@@ -197,7 +197,7 @@ func TestDamagedSnapshotStopsStart(t *testing.T) {
 	if err := os.WriteFile(files[0], b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err = Open(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	_, err = openStore(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	if err == nil || !strings.Contains(err.Error(), "restore a backup") {
 		t.Fatalf("opened over a damaged snapshot: %v", err)
 	}
@@ -271,7 +271,7 @@ func entriesOf(s *Store) (n int) {
 }
 
 func openOn(t *testing.T, d *badDisk, patience time.Duration) *Store {
-	s, err := Open(t.Context(), Options{
+	s, err := openStore(t.Context(), Options{
 		Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler), Timeout: patience,
 		GracePeriod: time.Second, openStorage: d.storage,
 	})

@@ -132,7 +132,7 @@ func TestEveryNodeHasTheHistory(t *testing.T) {
 
 func TestHistoryCanBeTurnedOff(t *testing.T) {
 	dir := t.TempDir()
-	s, err := Open(t.Context(), Options{Dir: dir, HistoryBytes: -1})
+	s, err := openStore(t.Context(), Options{Dir: dir, HistoryBytes: -1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -102,7 +102,7 @@ func TestCrashKeepsTheOutcomeAndDueTimeOfAnExpectedJob(t *testing.T) {
 	start := func(dir string) *Store {
 		options := Options{Dir: dir}
 		expectReport(&options)
-		s, err := Open(t.Context(), options)
+		s, err := openStore(t.Context(), options)
 		if err != nil {
 			t.Fatal(err)
 		}

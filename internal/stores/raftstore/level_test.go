@@ -122,7 +122,7 @@ func TestNodeEndsBesideAnOlderRelease(t *testing.T) {
 // The first requests that need the level may come at the same time.
 func TestLevelIsRaisedOnce(t *testing.T) {
 	var log logtest.Log
-	s, err := Open(t.Context(), Options{Dir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	s, err := openStore(t.Context(), Options{Dir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -83,7 +83,7 @@ func (s stableWithoutRoom) Set(key, value []byte) error {
 
 func TestServerStartsWithoutRoomForItsName(t *testing.T) {
 	dir := t.TempDir()
-	s, err := Open(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), openStorage: func(options disk.Options) (disk.Storage, error) {
+	s, err := openStore(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), openStorage: func(options disk.Options) (disk.Storage, error) {
 		storage, err := disk.OpenStorage(options)
 		storage.Stable = stableWithoutRoom{storage.Stable}
 		return storage, err

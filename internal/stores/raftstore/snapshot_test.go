@@ -18,7 +18,7 @@ import (
 
 func openSmall(t *testing.T, dir string, most int64) *Store {
 	t.Helper()
-	s, err := Open(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), SnapshotBytes: most})
+	s, err := openStore(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), SnapshotBytes: most})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestFailedSnapshotIsRepeated(t *testing.T) {
 	t.Parallel()
 	const most = 64 << 10
 	var snapshots reluctant
-	s, err := Open(t.Context(), Options{
+	s, err := openStore(t.Context(), Options{
 		Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler), SnapshotBytes: most,
 		openStorage: func(options disk.Options) (disk.Storage, error) {
 			kept, err := disk.OpenStorage(options)
@@ -166,7 +166,7 @@ func TestStartReadsSnapshotOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	var snapshots countedSnapshots
-	again, err := Open(t.Context(), Options{
+	again, err := openStore(t.Context(), Options{
 		Dir: dir, Logger: slog.New(slog.DiscardHandler),
 		openStorage: func(options disk.Options) (disk.Storage, error) {
 			kept, err := disk.OpenStorage(options)

@@ -30,7 +30,7 @@ func TestFailedStartLeavesDirectoryOfSingleNode(t *testing.T) {
 	defer taken.Close()
 	n := newNode(t, "a", dir)
 	n.options.Node.PeerListen = taken.Addr().String()
-	if started, err := Open(t.Context(), n.options); err == nil || !strings.Contains(err.Error(), "cannot listen for the other nodes") {
+	if started, err := openStore(t.Context(), n.options); err == nil || !strings.Contains(err.Error(), "cannot listen for the other nodes") {
 		if err == nil {
 			started.Close()
 		}
@@ -46,7 +46,7 @@ func TestFailedStartLeavesDirectoryOfSingleNode(t *testing.T) {
 func TestFailedFirstStartIsRepeated(t *testing.T) {
 	full, dir := &badDisk{}, t.TempDir()
 	full.full.Store(true)
-	s, err := Open(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), openStorage: full.storage})
+	s, err := openStore(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), openStorage: full.storage})
 	if err == nil {
 		s.Close()
 		t.Fatal("started on a full disk")
@@ -66,7 +66,7 @@ func TestSlowStartIsLogged(t *testing.T) {
 	for reads, want := range map[time.Duration]int{time.Millisecond: 0, time.Minute: 1} {
 		bubble.Test(t, func(t *testing.T) {
 			log, memory := new(logtest.Log), raftsim.NewDisk(rand.New(rand.NewPCG(1, 1)))
-			s, err := Open(t.Context(), Options{
+			s, err := openStore(t.Context(), Options{
 				Dir: "large", Logger: slog.New(slog.NewTextHandler(log, nil)),
 				openStorage: func(options disk.Options) (disk.Storage, error) {
 					time.Sleep(reads)

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,11 +17,23 @@ import (
 	"holdfast/internal/test/raftsim"
 )
 
+// These are the values of Options.Timeout in tests.
+const (
+	longTimeout  = time.Minute     // outlasts a stall of the machine
+	shortTimeout = 3 * time.Second // for tests that wait for the timeout to pass
+)
+
+// openStore is Open with longTimeout as the default.
+func openStore(ctx context.Context, options Options) (*Store, error) {
+	options.Timeout = cmp.Or(options.Timeout, longTimeout)
+	return Open(ctx, options)
+}
+
 func open(t testing.TB, dir string) *Store {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	s, err := Open(ctx, Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), GracePeriod: 500 * time.Millisecond})
+	s, err := openStore(ctx, Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), GracePeriod: 500 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +53,7 @@ func openInMemory(t testing.TB) *Store {
 	t.Helper()
 	options := Options{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler), GracePeriod: 500 * time.Millisecond}
 	inMemory(&options)
-	s, err := Open(t.Context(), options)
+	s, err := openStore(t.Context(), options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +228,7 @@ func TestSnapshotAndLogRestoreTheTable(t *testing.T) {
 func TestSecondProcessIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	open(t, dir)
-	if _, err := Open(t.Context(), Options{Dir: dir}); err == nil {
+	if _, err := openStore(t.Context(), Options{Dir: dir}); err == nil {
 		t.Fatal("two stores over one directory")
 	}
 }
@@ -341,7 +354,7 @@ func TestOpenEndsWithContext(t *testing.T) {
 	d.full.Store(true) // so that it never leads
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	_, err := Open(ctx, Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), openStorage: d.storage})
+	_, err := openStore(ctx, Options{Dir: dir, Logger: slog.New(slog.DiscardHandler), openStorage: d.storage})
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("opened on a full disk: %v", err)
 	}

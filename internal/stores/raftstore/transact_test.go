@@ -15,7 +15,7 @@ import (
 // The response to a transaction's first attempt is lost, and the retry fails its preconditions. The
 // current holds then show that the first attempt succeeded.
 func TestOutcomeOfTransactionWithoutAnswer(t *testing.T) {
-	s, err := Open(t.Context(), Options{Dir: t.TempDir()})
+	s, err := openStore(t.Context(), Options{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -97,7 +97,7 @@ func TestRedisStalls(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
 	server := redistest.Start(t)
-	s, err := New(t.Context(), Options{URL: server.URL(), Timeout: 6 * time.Second})
+	s, err := openStore(t.Context(), Options{URL: server.URL(), Timeout: 6 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

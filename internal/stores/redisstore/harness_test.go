@@ -1,6 +1,7 @@
 package redisstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -14,9 +15,16 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
+// openStore is New with a default timeout that outlasts a stall of the machine. A test that waits for
+// Options.Timeout to pass sets a short one, for example with shortTimeouts.
+func openStore(ctx context.Context, options Options) (*Store, error) {
+	options.Timeout = cmp.Or(options.Timeout, time.Minute)
+	return New(ctx, options)
+}
+
 func openOver(t testing.TB, url string) *Store {
 	t.Helper()
-	s, err := New(t.Context(), Options{URL: url})
+	s, err := openStore(t.Context(), Options{URL: url})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +62,7 @@ func awaitReady(t testing.TB, s *Store) {
 // openWithoutWaiting opens a store that may not be ready. The caller must close it.
 func openWithoutWaiting(t testing.TB, url string) *Store {
 	t.Helper()
-	s, err := New(t.Context(), shortTimeouts(url))
+	s, err := openStore(t.Context(), shortTimeouts(url))
 	if err != nil {
 		t.Fatal(err)
 	}

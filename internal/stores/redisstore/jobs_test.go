@@ -84,7 +84,7 @@ func TestExpectedJobsCountSuccessesThroughOtherServers(t *testing.T) {
 	for _, prefix := range []string{"held/", "expired/", "forced/", "unseen/"} {
 		expected = append(expected, jobs.Expectation{Prefix: prefix, MaxAge: time.Hour, Since: time.Now().Add(-2 * time.Hour)})
 	}
-	s, err := New(t.Context(), Options{URL: url, ExpectedJobs: expected})
+	s, err := openStore(t.Context(), Options{URL: url, ExpectedJobs: expected})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -165,7 +165,7 @@ func TestRequestOfDeadServerIsNotGranted(t *testing.T) {
 func TestShortStallRefusesNoRequest(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
-	s, err := New(t.Context(), Options{URL: server.URL(), Timeout: 8 * time.Second})
+	s, err := openStore(t.Context(), Options{URL: server.URL(), Timeout: 8 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

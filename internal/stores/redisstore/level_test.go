@@ -67,7 +67,7 @@ func TestEveryServerLogsTheFirstWeightOnce(t *testing.T) {
 	server := redistest.Start(t)
 	var logs [3]logtest.Log
 	open := func(log *logtest.Log) *Store {
-		s, err := New(t.Context(), Options{URL: server.URL(), Log: slog.New(slog.NewTextHandler(log, nil))})
+		s, err := openStore(t.Context(), Options{URL: server.URL(), Log: slog.New(slog.NewTextHandler(log, nil))})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -30,7 +30,7 @@ func limited(t *testing.T, limits table.Limits, n int) (services []holdfast.Serv
 	t.Helper()
 	server := redistest.Start(t)
 	for range n {
-		s, err := New(t.Context(), Options{URL: server.URL(), Limits: limits})
+		s, err := openStore(t.Context(), Options{URL: server.URL(), Limits: limits})
 		if err != nil {
 			t.Fatal(err)
 		}

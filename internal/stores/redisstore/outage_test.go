@@ -420,7 +420,7 @@ func TestCallsDuringClose(t *testing.T) {
 func TestCloseDuringRequest(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
-	s, err := New(t.Context(), Options{URL: server.URL(), Timeout: 20 * time.Second})
+	s, err := openStore(t.Context(), Options{URL: server.URL(), Timeout: 20 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

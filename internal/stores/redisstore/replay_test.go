@@ -344,7 +344,7 @@ func TestLateUpdateDoesNotOverwriteNewerValue(t *testing.T) {
 func TestUpdateDuringFailoverSucceeds(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
-	s, err := New(t.Context(), Options{URL: server.URL(), Timeout: 20 * time.Second})
+	s, err := openStore(t.Context(), Options{URL: server.URL(), Timeout: 20 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ func TestRestartIsLoggedAsDataLossOnlyIfRedisIsEmpty(t *testing.T) {
 			t.Parallel()
 			server := redistest.Start(t, "--appendonly", appendOnly, "--appendfsync", "always")
 			var log logtest.Log
-			s, err := New(t.Context(), Options{URL: server.URL(), Log: slog.New(slog.NewTextHandler(&log, nil))})
+			s, err := openStore(t.Context(), Options{URL: server.URL(), Log: slog.New(slog.NewTextHandler(&log, nil))})
 			if err != nil {
 				t.Fatal(err)
 			}

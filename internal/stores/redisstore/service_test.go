@@ -14,7 +14,7 @@ func TestServersShareTheNameOfTheirService(t *testing.T) {
 	if name == "" || second.ServiceName() != name {
 		t.Fatalf("got names %q and %q, want the same", name, second.ServiceName())
 	}
-	other, err := New(t.Context(), Options{URL: server.URL(), Prefix: "other"})
+	other, err := openStore(t.Context(), Options{URL: server.URL(), Prefix: "other"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -129,7 +129,7 @@ func TestTLSWithClientCertificates(t *testing.T) {
 	if anonymous.Ready(t.Context()) == nil {
 		t.Error("the store is ready without a client certificate")
 	}
-	_, err = New(t.Context(), Options{URL: url + "&cert=" + client.Cert})
+	_, err = openStore(t.Context(), Options{URL: url + "&cert=" + client.Cert})
 	if err == nil || !strings.Contains(err.Error(), "cert") {
 		t.Errorf("a certificate without a key: got %v, want an error about cert", err)
 	}

@@ -26,7 +26,7 @@ func TestStartsWithoutRedis(t *testing.T) {
 	var log logtest.Log
 	options := shortTimeouts(server.URL())
 	options.Log = slog.New(slog.NewTextHandler(&log, nil))
-	s, err := New(t.Context(), options)
+	s, err := openStore(t.Context(), options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -288,7 +288,7 @@ func oldRedis(conn net.Conn) {
 func TestEvictionPolicyIsWarnedOf(t *testing.T) {
 	var log logtest.Log
 	server := redistest.Start(t, "--maxmemory-policy", "allkeys-lru")
-	s, err := New(t.Context(), Options{URL: server.URL(), Log: slog.New(slog.NewTextHandler(&log, nil))})
+	s, err := openStore(t.Context(), Options{URL: server.URL(), Log: slog.New(slog.NewTextHandler(&log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -346,7 +346,7 @@ func wantWorking(t *testing.T, url string) {
 	var log logtest.Log
 	options := shortTimeouts(url)
 	options.Log = slog.New(slog.NewTextHandler(&log, nil))
-	s, err := New(t.Context(), options)
+	s, err := openStore(t.Context(), options)
 	if err != nil {
 		t.Fatal(err)
 	}
