@@ -1,7 +1,7 @@
 #!/bin/sh
 # Tests clients/python against a real server. With the argument "scenarios", it runs clients/scenarios
-# with all clients instead. Without Python 3.11 it is skipped, except in make test-all. It prefers
-# Debian's Python, because some tests need Debian packages.
+# with all clients instead. Without Python 3.11 it is skipped, unless HOLDFAST_TEST_ALL is set. It
+# prefers Debian's Python, because some tests need Debian packages.
 set -eu
 
 python=/usr/bin/python3

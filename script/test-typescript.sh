@@ -1,6 +1,6 @@
 #!/bin/sh
-# Tests clients/typescript against a real server, and lints the web UI. Without Node it is skipped, except in
-# make test-all.
+# Tests clients/typescript against a real server, and lints the web UI. Without Node it is skipped, unless
+# HOLDFAST_TEST_ALL is set.
 set -eu
 
 # ESLint needs a version of Node.js that can require ES modules.

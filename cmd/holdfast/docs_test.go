@@ -24,10 +24,9 @@ import (
 	"holdfast/internal/test/needs"
 )
 
-// longPages lists the pages that start many servers or run benchmarks.
-var longPages = []string{
-	"docs/benchmarks.md", "docs/cluster-management.md", "docs/install.md", "docs/fencing-tokens.md", "docs/redis-backend.md", "docs/redis-compatibility.md", "docs/tls-and-authentication.md",
-	"docs/high-availability.md", "docs/grow-to-a-cluster.md", "docs/backup-and-restore.md", "internal/bench/README.md", "internal/test/README.md",
+// buildPages lists the pages that build packages or other modules, or that run benchmarks.
+var buildPages = []string{
+	"docs/archives-and-git-urls.md", "docs/benchmarks.md", "docs/install.md", "internal/bench/README.md", "internal/test/README.md",
 }
 
 // programs lists the optional programs that pages run, with their Debian packages. Node.js is
@@ -39,16 +38,28 @@ var programs = []struct{ command, debian string }{{"curl", "curl"}, {"python3", 
 func TestDocumentedCommands(t *testing.T) {
 	needs.Integration(t)
 	t.Parallel()
+	testPages(t, func(name string) bool { return !slices.Contains(buildPages, name) })
+}
+
+// TestDocumentedCommandsThatBuild covers the remaining pages. They can compile for minutes, so no
+// other test runs in parallel.
+func TestDocumentedCommandsThatBuild(t *testing.T) {
+	needs.Long(t)
+	testPages(t, func(name string) bool { return slices.Contains(buildPages, name) })
+}
+
+// testPages runs the commands of the pages for whose path in the repository selected returns true.
+func testPages(t *testing.T, selected func(name string) bool) {
 	for _, p := range docsPages(t) {
 		if p.path == cliReference {
 			continue // TestEveryCommandHasAnExampleThatParses checks its examples at their source
 		}
 		name := strings.TrimPrefix(p.path, "../../")
+		if !selected(name) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if slices.Contains(longPages, name) {
-				needs.Long(t)
-			}
 			var shell *shell
 			for _, program := range programs {
 				if p.runs(program.command) {

@@ -16,8 +16,7 @@ import (
 
 // dpkg asks about a configuration file that the user and the release have changed, and fails without a terminal.
 func TestDebianPackageIsUpgradedWithoutATerminal(t *testing.T) {
-	needs.Long(t)
-	t.Parallel()
+	needs.Long(t) // and not parallel, because it compiles nfpm
 	needs.Program(t, "dpkg", "dpkg-deb")
 	dir := t.TempDir()
 	cmd := exec.Command("sh", "-eu", "-c", `

@@ -24,7 +24,7 @@ func buildVersion() string {
 		module = info.Main
 	}
 	if module.Replace != nil {
-		// The binary was built through a replace directive, as docs/install.md describes. Only the
+		// The binary was built through a replace directive, as docs/archives-and-git-urls.md describes. Only the
 		// replacement module's version identifies the commit.
 		module = *module.Replace
 	}

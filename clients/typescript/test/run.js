@@ -50,7 +50,7 @@ function test(files, env) {
 }
 
 let passed;
-const platforms = process.env.HOLDFAST_TEST_ALL && join(directory, "platforms");
+const platforms = process.env.HOLDFAST_TEST_ALL && !process.env.HOLDFAST_TEST_QUICK && join(directory, "platforms");
 const endInstallation = platforms ? installPlatforms(platforms) : () => {};
 try {
   const server = join(directory, process.platform === "win32" ? "holdfast.exe" : "holdfast");

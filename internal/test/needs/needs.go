@@ -2,7 +2,8 @@
 //
 // make test runs go test -short, which skips every test that calls [Integration], [Long], [Program]
 // or [Packages]. Plain go test runs those tests too, but skips the ones whose programs are not
-// installed. make test-all sets HOLDFAST_TEST_ALL, which makes a missing program a failure.
+// installed. make test-merge and make test-all set HOLDFAST_TEST_ALL, which makes a missing program
+// a failure. make test-merge also sets HOLDFAST_TEST_QUICK, which keeps random tests short.
 package needs
 
 import (
@@ -61,8 +62,8 @@ func Packages(t testing.TB, debian ...string) {
 	}
 }
 
-// Missing ends a test that lacks a program or a permission. The test fails in make test-all, and is
-// skipped otherwise.
+// Missing ends a test that lacks a program or a permission. The test fails if [All] is true, and
+// is skipped otherwise.
 func Missing(t testing.TB, message string) {
 	t.Helper()
 	if All() {
@@ -74,15 +75,15 @@ func Missing(t testing.TB, message string) {
 // Cases returns how many random cases a test should try. It returns the second argument under make
 // test-all, and the first argument otherwise.
 func Cases(few, all int) int {
-	if All() {
+	if All() && os.Getenv("HOLDFAST_TEST_QUICK") == "" {
 		return all
 	}
 	return few
 }
 
 // Seed returns the seed for a test's random input, and logs it. If the environment variable
-// RAPID_SEED is set, Seed uses its value, and otherwise it picks a random seed. The commands "make
-// test" and "make test-all" set that variable, which also seeds the property tests.
+// RAPID_SEED is set, Seed uses its value, and otherwise it picks a random seed. The test targets of
+// the Makefile set that variable, which also seeds the property tests.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed := rand.Uint64()

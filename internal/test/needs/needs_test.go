@@ -52,7 +52,16 @@ func TestSeedIsFixedByTheEnvironment(t *testing.T) {
 	}
 }
 
+func TestFewCasesAreTriedInTestMerge(t *testing.T) {
+	t.Setenv("HOLDFAST_TEST_ALL", "1")
+	t.Setenv("HOLDFAST_TEST_QUICK", "1")
+	if got := Cases(2, 20); got != 2 {
+		t.Errorf("got %d cases, want 2", got)
+	}
+}
+
 func TestAllCasesAreTriedInTestAll(t *testing.T) {
+	t.Setenv("HOLDFAST_TEST_QUICK", "")
 	for all, want := range map[string]int{"": 2, "1": 20} {
 		t.Setenv("HOLDFAST_TEST_ALL", all)
 		if got := Cases(2, 20); got != want {

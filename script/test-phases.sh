@@ -1,0 +1,81 @@
+#!/bin/sh
+# Runs make test-merge or make test-all, and prints the time of each phase. A test whose program is
+# missing fails. No test is rerun.
+#
+#	script/test-phases.sh merge|all
+set -eu
+
+suite=$1
+work=$(mktemp -d)
+summary=$work/summary
+: >"$summary"
+trap 'printf "\nTime of each phase:\n"; cat "$summary"; rm -rf "$work"' EXIT
+trap 'exit 130' INT TERM
+
+# phase NAME COMMAND...: run COMMAND, and record its duration and result.
+phase() {
+	name=$1
+	shift
+	started=$(date +%s)
+	result=ok
+	"$@" || result=FAILED
+	printf 'phase %-16s %5d s  %s\n' "$name" $(($(date +%s) - started)) "$result" | tee -a "$summary"
+}
+
+# target NAME: run a make target as a phase.
+target() {
+	phase "$1" make --no-print-directory "$1"
+}
+
+stop_if_failed() {
+	if grep -q 'FAILED$' "$summary"; then
+		exit 1
+	fi
+}
+
+# Many tests wait for servers, so more of them run in parallel than a small machine has cores. By
+# default, the race detector delays the exit of every test binary by a second.
+race_test() {
+	CGO_ENABLED=1 GORACE="atexit_sleep_ms=100 ${GORACE:-}" go test -race -count=1 -vet=off -timeout 30m -parallel 4 "$@"
+}
+
+# With an empty build cache, these builds take minutes, and would starve tests on the real clock.
+compile() {
+	CGO_ENABLED=1 go list -race -export -test ./... >/dev/null &&
+		CGO_ENABLED=0 go list -C internal/redis/redisapi/testdata/valkeyrie -export ./... >/dev/null &&
+		race_test ./internal/test/faults -run 'TestFaults/^$' # builds the server with an adjustable clock
+}
+
+# The slowest packages start first, so that the others fill the gaps.
+race() {
+	# shellcheck disable=SC2046 # one argument for each package
+	race_test ./internal/stores/raftstore ./internal/test/faults ./internal/stores/redisstore \
+		$(go list ./... | grep -vx holdfast/cmd/holdfast)
+}
+
+# If one of the quick phases fails, the long ones do not start.
+for quick in needs test check; do
+	target "$quick"
+	stop_if_failed
+done
+
+export HOLDFAST_TEST_ALL=1 RAPID_SEED="${RAPID_SEED:-1}"
+if [ "$suite" = merge ]; then
+	export HOLDFAST_TEST_QUICK=1
+fi
+
+phase compile compile
+phase race race
+target test-commands
+# The scenarios and the failovers use the client that test-typescript compiles.
+target test-typescript
+target test-python
+phase scenarios sh script/test-python.sh scenarios
+target test-modules
+if [ "$suite" = merge ]; then
+	target test-failover
+else
+	target test-production
+	target test-builds
+fi
+stop_if_failed
