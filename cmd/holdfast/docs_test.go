@@ -29,6 +29,9 @@ var buildPages = []string{
 	"docs/archives-and-git-urls.md", "docs/benchmarks.md", "docs/install.md", "internal/bench/README.md", "internal/test/README.md",
 }
 
+// typescriptPages lists the pages whose TypeScript the tests of that client run.
+var typescriptPages = []string{"docs/jobs-in-applications.md", "docs/typescript.md"}
+
 // programs lists the optional programs that pages run, with their Debian packages. Node.js is
 // checked separately.
 var programs = []struct{ command, debian string }{{"curl", "curl"}, {"python3", "python3"}, {"redis-cli", "redis-server"}}
@@ -70,8 +73,8 @@ func testPages(t *testing.T, selected func(name string) bool) {
 				if fault := b.fault(); fault != "" {
 					t.Errorf("%s:%d: %s", p.path, b.line, fault)
 				}
-				if b.info == "ts" && filepath.Base(p.path) != "typescript.md" {
-					t.Errorf("%s:%d: only TypeScript in docs/typescript.md is run", p.path, b.line)
+				if b.info == "ts" && !slices.Contains(typescriptPages, name) {
+					t.Errorf("%s:%d: only the TypeScript in %v is run", p.path, b.line, typescriptPages)
 				}
 				if b.file == "" && !b.hidden && !b.isSession() && !b.isStream() {
 					continue
