@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/client/internal/clock"
 	"holdfast/client/internal/rpc"
 	"holdfast/internal/access/secret"
 )
@@ -73,6 +74,7 @@ type Client struct {
 	inFlight     unlocksInFlight
 	unanswered   unansweredUnlocks
 	outage       outage
+	wake         clock.WakeWatcher
 	observer     Observer
 	reports      rpc.Queue // delivers background events to the observer, in order
 }
@@ -93,6 +95,7 @@ func (o Options) New(urls ...string) (*Client, error) {
 		urls = []string{DefaultServer}
 	}
 	c := &Client{ownTransport: o.Transport == nil, uidPrefix: o.UIDPrefix, observer: o.Observer}
+	c.wake.Needed = func() bool { return c.caller.Holds.Load() > 0 }
 	c.patience, c.jobPatience = cmp.Or(o.Patience, rpc.DefaultTimeout), cmp.Or(o.Patience, jobPatience)
 	c.Operations.client = c
 	c.owners.byUID = map[string]*owner{}

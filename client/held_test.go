@@ -317,7 +317,12 @@ func TestHoldEndsWhileTheMachineIsSuspended(t *testing.T) {
 func TestHoldIsRenewedWithinASecondOfWakingFromASuspend(t *testing.T) {
 	onEachTransport(t, func(t *testing.T, w *world) {
 		const ttl = 5 * time.Minute
+		// The client stops watching for suspends while it has no locks, and must start again.
+		w.hold().Unlock(t.Context())
+		time.Sleep(time.Minute)
+
 		held := w.hold(client.Exp(ttl))
+		time.Sleep(time.Minute)
 		for i := range 5 {
 			synctest.Wait() // the timer for the next renewal has started
 			suspend(ttl / 3)
