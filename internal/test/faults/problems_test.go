@@ -171,6 +171,13 @@ func TestProductionAnyNodeReportsTheProblemsOfAll(t *testing.T) {
 	s.awaitStatus(balanced)
 	s.wantCheck(balanced, 0)
 
+	// Both followers are healthy, although they cannot reach each other.
+	s.must(s.follower.Drop(netns.From(s.survivor)))
+	const brokenLink = "problem node n.: the server cannot reach node n."
+	s.awaitStatus(statusCall{program, "ops", []*netns.Host{s.leader}}, brokenLink, brokenLink)
+	s.must(s.follower.Drop())
+	s.awaitStatus(balanced)
+
 	// The operator and HAProxy still reach a node that is cut off from its peers.
 	victim := s.leader
 	s.must(victim.Drop(netns.From(s.follower), netns.From(s.survivor)))
