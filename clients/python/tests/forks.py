@@ -15,6 +15,7 @@ if RUNTIME == "gevent":
     monkey.patch_all()
 
 import asyncio  # noqa: E402
+import logging  # noqa: E402
 import os  # noqa: E402
 import selectors  # noqa: E402
 import threading  # noqa: E402
@@ -31,6 +32,13 @@ acquired = []  # the locks of this process and its parent, with their events
 def report(event):
     process = "parent" if os.getpid() == PARENT else "child"
     os.write(1, f"{process} {event}\n".encode())
+
+
+def is_other_message(record):
+    if record.getMessage().startswith("a fork has copied the leader"):
+        report("logged the copied leader")
+        return False
+    return True
 
 
 def told(command):
@@ -182,6 +190,7 @@ def with_resumed_loop():
     task.cancel()
 
 
+logging.getLogger("holdfast_lock").addFilter(is_other_message)
 if PHASE == "renewing":
     start(renew_when_told)
 if RUNTIME == "asyncio":

@@ -146,6 +146,9 @@ class ForkPhasesTest(TestCase):
         program.gate.set()
         if blocker:
             self.locks.unlock(blocker)
+        if is_paused and method == "lead":
+            expected["child logged the copied leader"] = CHILDREN
+            program.await_event("child logged the copied leader", CHILDREN)
 
         # A copy of `lead` campaigns again, so each child gets its own term.
         # Any process may be elected first if the parent is not queued yet.
