@@ -5,9 +5,8 @@ run_listed() {
 	# shellcheck disable=SC2016 # the backquotes are Markdown
 	rows=$(sed -n 's/^| `\([A-Za-z]*\)` | `\([a-z/]*\)` |.*/\1 \2/p' internal/bench/README.md)
 	while read -r name package; do
-		if ! output=$(
-			go test -C "$package" -run '^$' -bench "^Benchmark$name\$" -short -benchtime 1x | script/figures.sh ns/op
-		); then
+		if ! output=$(go test -C "$package" -run '^$' -bench "^Benchmark$name\$" -short -benchtime 1x |
+			script/figures.sh ns/op); then
 			echo "Benchmark$name in $package: $output" >&2
 			return 1
 		fi
