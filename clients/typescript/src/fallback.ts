@@ -2,7 +2,7 @@
 // thousand TLS handshakes would occupy the event loop until the locks expire.
 import { settled } from "./abort.js";
 import { answerTimeout, type Call } from "./call.js";
-import { sleep } from "./clock.js";
+import { elapsed, now, sleep, type Instant } from "./clock.js";
 import { Failure } from "./failure.js";
 
 /** How many renewals may be in flight over HTTP before the others wait for a stream. */
@@ -11,12 +11,12 @@ const maxRenewals = 16;
 /** The pause between handshakes while renewals wait, in ms. */
 const handshakePause = 500;
 
-/** The HTTP renewals to one server. The limit does not apply while that server serves them but rejects streams, as a full one does. */
+/** The HTTP renewals to one server. The limit does not apply while that server serves them but rejects or ignores handshakes. */
 export class RenewalFallback {
   readonly #openStream: () => Promise<boolean>;
   #inFlight = 0;
   #waiting = 0;
-  #httpWorks = false; // the last HTTP renewal has succeeded
+  #httpWorksSince: Instant | undefined; // undefined unless the last HTTP renewal has succeeded
   #httpOnly = false; // a handshake has failed although HTTP worked
   #reopening: Promise<void> | undefined;
 
@@ -27,15 +27,17 @@ export class RenewalFallback {
 
   /** Whether another renewal may use HTTP. */
   get hasRoom(): boolean {
-    return this.#inFlight < maxRenewals || this.#httpOnly;
+    // A handshake that gets no response takes too long to fail.
+    const streamIsOverdue = this.#httpWorksSince !== undefined && elapsed(this.#httpWorksSince) > handshakePause;
+    return this.#inFlight < maxRenewals || this.#httpOnly || streamIsOverdue;
   }
 
   /** Runs `request`, which sends a renewal over HTTP. */
   async send<T>(request: () => Promise<T | Failure>): Promise<T | Failure> {
     this.#inFlight++;
     const result = await request().finally(() => this.#inFlight--);
-    this.#httpWorks = !(result instanceof Failure);
-    this.#httpOnly &&= this.#httpWorks;
+    if (result instanceof Failure) [this.#httpWorksSince, this.#httpOnly] = [undefined, false];
+    else this.#httpWorksSince ??= now();
     return result;
   }
 
@@ -49,14 +51,14 @@ export class RenewalFallback {
 
   /** Forgets what was known about HTTP, because it will be out of date when the new stream ends. */
   noteStream(): void {
-    this.#httpWorks = this.#httpOnly = false;
+    [this.#httpWorksSince, this.#httpOnly] = [undefined, false];
   }
 
   async #reopen(): Promise<void> {
     while (this.#waiting > 0) {
-      const httpWorked = this.#httpWorks;
+      const httpWorked = this.#httpWorksSince !== undefined;
       if (await this.#openStream()) return;
-      this.#httpOnly = httpWorked && this.#httpWorks;
+      this.#httpOnly = httpWorked && this.#httpWorksSince !== undefined;
       if (this.#httpOnly) return;
       await sleep(handshakePause, undefined, { unref: true });
     }

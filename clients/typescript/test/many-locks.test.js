@@ -11,7 +11,7 @@ import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Holdfast } from "holdfast-client";
-import { newCertificate, serve, timeout, unusedURL } from "./server.js";
+import { newCertificate, serve, timeout, until, unusedURL } from "./server.js";
 
 const outage = 1000;
 
@@ -160,4 +160,36 @@ test("renewals use HTTP without a limit at a server that serves them but rejects
     await Promise.all(grants.map((grant) => holdfast.extend(grant, { exp: 600_000 })));
     t.signal.throwIfAborted();
   }
+});
+
+test("renewals use HTTP without a limit behind a proxy that has begun to ignore handshakes", { timeout }, async (t) => {
+  const { url } = await serve(t);
+  const proxy = { ignoresStreams: false, sockets: [], withheld: undefined };
+  const listener = createServer((client) => {
+    const server = connect(new URL(url).port, "127.0.0.1").on("error", () => {});
+    proxy.sockets.push(client, server);
+    client.on("error", () => {});
+    client.on("close", () => proxy.withheld?.delete(client));
+    client.on("data", (data) => {
+      if (proxy.ignoresStreams && data.includes("GET /stream")) return;
+      if (proxy.withheld && data.includes("POST /extend")) proxy.withheld.add(client);
+      if (!proxy.withheld?.has(client)) server.write(data);
+    });
+    server.pipe(client);
+  });
+  await once(listener.listen(0, "127.0.0.1"), "listening");
+  const cut = () => proxy.sockets.splice(0).forEach((socket) => socket.destroy());
+  t.after(() => (listener.close(), cut()));
+  const holdfast = new Holdfast(`http://127.0.0.1:${listener.address().port}`, { patience: timeout });
+  const grants = await Promise.all(Array.from({ length: 64 }, (_, i) => holdfast.lock(`part/${i}`, { exp: 600_000 })));
+
+  proxy.ignoresStreams = true;
+  cut();
+  await holdfast.extend(grants[0], { exp: 600_000 });
+  await sleep(600); // longer than the pause between handshakes
+  proxy.withheld = new Set();
+  const ending = new AbortController();
+  t.after(() => ending.abort());
+  for (const grant of grants) holdfast.extend(grant, { exp: 600_000, signal: ending.signal }).catch(() => {});
+  await until(() => proxy.withheld.size > 32);
 });
