@@ -73,15 +73,18 @@ async function startUnreadyServer(t, cwd, tls) {
 
 /**
  * Starts a TCP proxy that sends its next connections to the ports in `detours`, and all later ones to
- * `port`. Without a port, it closes new connections.
+ * `port`. Without a port, it closes new connections. It accepts one connection per 10 ms, like a server that is
+ * busy with TLS handshakes.
  */
 async function startRoute(t, port) {
   const route = { port, detours: [] };
+  let turn = Promise.resolve();
   const listener = createServer({ noDelay: true }, async (client) => {
     client.on("error", () => {});
     const target = route.detours.pop() ?? route.port;
     if (!target) return void client.destroy();
-    await sleep(10); // like a TLS handshake between two zones
+    turn = turn.then(() => sleep(10));
+    await turn;
     const server = connect({ port: target, host: "127.0.0.1", noDelay: true }).on("error", () => client.destroy());
     client.on("close", () => server.destroy());
     client.pipe(server).pipe(client);
