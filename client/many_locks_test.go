@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,7 +9,9 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,47 +40,66 @@ func testManyLocksSurviveARestart(t *testing.T, urlCount, rejections int) {
 	serverTLS, clientTLS := loopbackTLS(t)
 	service := store(t)
 	starting := serveStoreWithTLS(t, nil, serverTLS)
-	before := serveStoreWithTLS(t, service, serverTLS)
-	after := serveStoreWithTLS(t, service, serverTLS)
+	original := serveStoreWithTLS(t, service, serverTLS)
+	restarted := serveStoreWithTLS(t, service, serverTLS)
 	var routes []*restartRoute
 	var urls []string
 	for range urlCount {
-		route := newRestartRoute(t, before)
+		route := newRestartRoute(t, original)
 		routes = append(routes, route)
 		urls = append(urls, "https://"+route.listener.Addr().String())
 	}
 	c := connectWith(t, client.Options{TLS: clientTLS}, urls...)
-	var holds []*client.Held
-	for i := range locks {
-		held, err := c.Hold(t.Context(), holdfast.Keys(fmt.Sprint("part/", i)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer held.Unlock(context.Background())
-		holds = append(holds, held)
-	}
+	holds := holdMany(t, c, locks)
 
 	for _, route := range routes {
 		route.cut()
 	}
+	var before []time.Time
+	for _, held := range holds {
+		before = append(before, usableUntil(held))
+	}
 	time.Sleep(outage)
-	restarted := time.Now()
 	for _, route := range routes {
-		route.restore(starting, rejections, after)
+		route.restore(starting, rejections, restarted)
 	}
 
-	// A lock is usable for 9/10 of the TTL after its last renewal was sent. The threshold lies
-	// within the outage, so only a renewal that the new server has handled can exceed it.
-	renewedUntil := restarted.Add(holdfast.DefaultExp*9/10 - outage/2)
 	for i, held := range holds {
-		for held.Err() == nil && time.Now().Add(held.Left()).Before(renewedUntil) {
+		// Only a renewal that is sent after the outage extends a lock by this much.
+		renewed := before[i].Add(outage / 2)
+		for held.Err() == nil && usableUntil(held).Before(renewed) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if err := held.Err(); err != nil {
 			t.Fatalf("lock %d: got %v, want it to be held", i, err)
 		}
 	}
+	if !slices.ContainsFunc(routes, (*restartRoute).isReady) {
+		t.Error("got no connection to the restarted server, want the renewals to reach it")
+	}
 }
+
+// holdMany acquires count locks concurrently, and releases them after the test.
+func holdMany(t *testing.T, c *client.Client, count int) []*client.Held {
+	t.Helper()
+	holds, errs := make([]*client.Held, count), make([]error, count)
+	var calls sync.WaitGroup
+	for i := range count {
+		calls.Go(func() { holds[i], errs[i] = c.Hold(t.Context(), holdfast.Keys(fmt.Sprint("part/", i))) })
+	}
+	calls.Wait()
+	if err := cmp.Or(errs...); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		for _, held := range holds {
+			held.Unlock(context.Background())
+		}
+	})
+	return holds
+}
+
+func usableUntil(held *client.Held) time.Time { return time.Now().Add(held.Left()) }
 
 // loopbackTLS returns the TLS configurations of a server on 127.0.0.1 and of its clients.
 func loopbackTLS(t *testing.T) (forServer, forClient *tls.Config) {
@@ -113,9 +135,14 @@ func serveStoreWithTLS(t *testing.T, service storeapi.Store, secure *tls.Config)
 	return listener.Addr().String()
 }
 
+// A restartRoute delays each connection as if its handshake needed handshakeTime of one shared CPU.
+// A connection for each lock would therefore outlast the TTL, even on a fast machine.
+const handshakeTime = 10 * time.Millisecond
+
 // A restartRoute is a TCP proxy that imitates the address of a server that restarts.
 type restartRoute struct {
-	listener net.Listener
+	listener   net.Listener
+	handshakes atomic.Int64 // how many connections share the imitated CPU
 
 	mu      sync.Mutex
 	targets []string // the addresses for the next connections; the last one stays in use
@@ -165,6 +192,13 @@ func (r *restartRoute) restore(starting string, count int, ready string) {
 	r.targets = append(r.targets, ready)
 }
 
+// isReady reports whether the connections for the starting server have all been made.
+func (r *restartRoute) isReady() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.targets) == 1
+}
+
 // admit returns the address to which conn leads, or "" during the outage.
 func (r *restartRoute) admit(conn net.Conn) string {
 	r.mu.Lock()
@@ -186,14 +220,22 @@ func (r *restartRoute) forward(conn net.Conn) {
 	if target == "" {
 		return
 	}
-	time.Sleep(10 * time.Millisecond) // like a TLS handshake between two zones
 	server, err := net.Dial("tcp", target)
 	if err != nil {
 		return
 	}
+	var hungUp atomic.Bool
 	go func() {
 		defer server.Close()
 		io.Copy(server, conn)
+		hungUp.Store(true)
 	}()
+	r.handshakes.Add(1)
+	for progress := time.Duration(0); progress < handshakeTime && !hungUp.Load(); {
+		began := time.Now()
+		time.Sleep(handshakeTime)
+		progress += time.Since(began) / time.Duration(r.handshakes.Load())
+	}
+	r.handshakes.Add(-1)
 	io.Copy(conn, server)
 }

@@ -87,6 +87,7 @@ func (c *Caller) connectTo(server *url.URL, secure *tls.Config) func(address str
 	}
 	transport.TLSClientConfig = secure
 	c.transports = append(c.transports, transport)
+	c.addFallback(transport)
 	return func(address string) *endpoint {
 		at := *server
 		at.Host = address
