@@ -31,6 +31,8 @@ type endpoint struct {
 	// timed one out. It is zero if that has never happened.
 	proxyTimeout atomic.Int64
 
+	httpWorksSince atomic.Pointer[time.Time] // see noteHTTPRenewal; a new stream resets it to nil
+
 	pinging  chan struct{} // semaphore that guards the next two fields
 	pingedAt clock.Instant // when the last shared ping finished
 	pinged   pingResult

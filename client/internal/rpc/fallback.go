@@ -1,11 +1,19 @@
 package rpc
 
-import "net/http"
+import (
+	"context"
+	"net/http"
+	"time"
+)
 
 // maxFallbackConns limits the connections to one server that carry renewals while a client has lost
 // its stream. After a restart, all holds are renewed together, and a TLS handshake for each of them
 // could outlast their TTL.
 const maxFallbackConns = 64
+
+// The limit ends once HTTP renewals have worked for fallbackPeriod without a new stream. A proxy may
+// have stopped passing streams, and on a slow link, so few connections cannot renew thousands of holds.
+const fallbackPeriod = 500 * time.Millisecond
 
 // addFallback creates the counterpart of the transport t to which maxFallbackConns applies. The
 // limit needs its own transport, because waiting lock requests would use up the connections.
@@ -18,7 +26,7 @@ func (c *Caller) addFallback(t *http.Transport) {
 
 // transportFor returns the transport for sending call as an HTTP request. A client that has never
 // had a stream has no limit, because HTTP is its normal route.
-func (e *endpoint) transportFor(call *Call) http.RoundTripper {
+func (e *endpoint) transportFor(ctx context.Context, call *Call) http.RoundTripper {
 	c := e.caller
 	if !call.isRenewal() || c.Holds.Load() <= maxFallbackConns || c.fastestHandshake.Load() == 0 {
 		return e.transport
@@ -26,8 +34,25 @@ func (e *endpoint) transportFor(call *Call) http.RoundTripper {
 	if s := e.stream.current.Load(); s != nil && s.isOpen() {
 		return e.transport
 	}
+	if since := e.httpWorksSince.Load(); since != nil && time.Since(*since) > fallbackPeriod {
+		return e.transport
+	}
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= fallbackPeriod {
+		return e.transport // the renewal has no time to wait for a connection
+	}
 	if t, ok := e.transport.(*http.Transport); ok && c.fallbacks[t] != nil {
 		return c.fallbacks[t]
 	}
 	return e.transport // the program has provided the transport
+}
+
+// noteHTTPRenewal records the result of a renewal over HTTP. A temporary failure restores the limit,
+// because the server may be restarting. A timeout does not, because the limit may have caused it.
+func (e *endpoint) noteHTTPRenewal(failed *failure) {
+	switch {
+	case failed == nil:
+		e.httpWorksSince.CompareAndSwap(nil, new(time.Now()))
+	case failed.retry && !failed.timedOut():
+		e.httpWorksSince.Store(nil)
+	}
 }

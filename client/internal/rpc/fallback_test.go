@@ -1,0 +1,79 @@
+package rpc
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"holdfast/internal/test/bubble"
+	"holdfast/internal/test/memnet"
+	"holdfast/internal/wire"
+)
+
+// A client has had a stream, but its distant proxy now passes only HTTP requests.
+func TestLimitOnHTTPRenewals(t *testing.T) {
+	const holds, roundTrip = 200, 100 * time.Millisecond
+	for _, test := range []struct {
+		name    string
+		earlier []int // the statuses of earlier renewals, one second apart
+		timeout time.Duration
+		want    int // how many renewals reach the server at once
+	}{
+		{"applies at first", nil, 2 * time.Second, maxFallbackConns},
+		{"ends when HTTP works", []int{200}, 2 * time.Second, holds},
+		{"returns in a restart", []int{200, 503}, 2 * time.Second, maxFallbackConns},
+		{"spares short timeouts", nil, 3 * roundTrip, holds},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				var status, arrived atomic.Int64
+				listener := memnet.Listen("proxy")
+				server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					if r.URL.Path != "/extend" {
+						w.WriteHeader(http.StatusBadRequest)
+						return
+					}
+					arrived.Add(1)
+					time.Sleep(roundTrip)
+					w.WriteHeader(int(status.Load()))
+					w.Write([]byte(`{"tokens":[]}`))
+				})}
+				go server.Serve(listener)
+				defer server.Close()
+				c := New([]*url.URL{{Scheme: "http", Host: "127.0.0.1", Path: "/"}}, Options{NoProxy: true, Timeout: -1})
+				defer c.Close()
+				c.names.Connect = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.Dial(ctx) }
+				c.Holds.Store(holds)
+				c.fastestHandshake.Store(int64(roundTrip))
+				renew := func() {
+					ctx, cancel := context.WithTimeout(t.Context(), test.timeout)
+					defer cancel()
+					c.Do(ctx, &Call{Op: wire.OpExtend, Body: func(dst []byte) []byte { return append(dst, "{}"...) }})
+				}
+				for _, earlier := range test.earlier {
+					status.Store(int64(earlier))
+					renew()
+					time.Sleep(time.Second)
+				}
+
+				status.Store(http.StatusOK)
+				arrived.Store(0)
+				var renewals sync.WaitGroup
+				for range holds {
+					renewals.Go(renew)
+				}
+				time.Sleep(roundTrip / 2)
+				if got := int(arrived.Load()); got != test.want {
+					t.Errorf("got %d renewals at once, want %d", got, test.want)
+				}
+				renewals.Wait()
+				time.Sleep(time.Minute) // lets the handlers and handshakes finish
+			})
+		})
+	}
+}
