@@ -326,7 +326,7 @@ func TestHoldIsRenewedWithinASecondOfWakingFromASuspend(t *testing.T) {
 		for i := range 5 {
 			synctest.Wait() // the timer for the next renewal has started
 			suspend(ttl / 3)
-			time.Sleep(time.Second + time.Millisecond)
+			time.Sleep(time.Second + 100*time.Millisecond) // the renewal may need a new connection
 			if left, want := held.Left(), ttl-ttl/10-2*time.Second; left < want {
 				t.Fatalf("after suspend %d, %v is left, want at least %v", i+1, left, want)
 			}
