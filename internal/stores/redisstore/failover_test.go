@@ -147,7 +147,7 @@ func TestRedisStalls(t *testing.T) {
 func TestDeadConnectionIsReplaced(t *testing.T) {
 	t.Parallel()
 	proxy := redistest.NewProxy(t, redistest.Start(t))
-	s := openOver(t, proxy.URL())
+	s := openWithTimeout(t, proxy.URL(), 2*time.Second)
 	lock(t, s, "a", "x", time.Minute)
 	proxy.Silence()
 	began := time.Now()

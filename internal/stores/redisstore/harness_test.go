@@ -32,6 +32,18 @@ func openOver(t testing.TB, url string) *Store {
 	return s
 }
 
+// openWithTimeout opens a ready store for a test that waits for the timeout to pass.
+func openWithTimeout(t testing.TB, url string, timeout time.Duration) *Store {
+	t.Helper()
+	s, err := openStore(t.Context(), Options{URL: url, Timeout: timeout})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Close() })
+	awaitReady(t, s)
+	return s
+}
+
 // shortTimeouts returns options with which a store notices faults quickly.
 func shortTimeouts(url string) Options {
 	return Options{URL: url, Timeout: time.Second, GracePeriod: 2 * time.Second}

@@ -189,10 +189,7 @@ func TestFailoverWhileSentinelHangs(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
 	primary, _, sentinels := startSentinels(t)
-	s := openOver(t, sentinelURL(sentinels))
-	if err := s.Ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	s := openWithTimeout(t, sentinelURL(sentinels), 2*time.Second)
 	sentinels[0].Pause() // the store is connected to this one
 	primary.Kill()
 	began := time.Now()
