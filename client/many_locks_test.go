@@ -22,12 +22,17 @@ import (
 	"holdfast/internal/http/httpserver"
 	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/test/needs"
+	"holdfast/internal/test/racetest"
 )
 
 // A process with 1,000 locks and the default TTL keeps them through a short restart, although the
 // server is not ready for its first connections.
 func TestManyLocksSurviveARestart(t *testing.T) {
 	needs.Integration(t)
+	if racetest.Enabled { // on a busy machine, the slower handshakes would outlast the TTL
+		racetest.RunWithout(t, "^"+t.Name()+"$")
+		return
+	}
 	for _, test := range []struct{ urls, rejections int }{{1, 1}, {2, 1}, {2, 2}} {
 		t.Run(fmt.Sprintf("urls=%d,rejections=%d", test.urls, test.rejections), func(t *testing.T) {
 			testManyLocksSurviveARestart(t, test.urls, test.rejections)

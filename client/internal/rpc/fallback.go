@@ -24,14 +24,21 @@ func (c *Caller) addFallback(t *http.Transport) {
 	c.fallbacks[t] = limited
 }
 
-// transportFor returns the transport for sending call as an HTTP request. A client that has never
-// had a stream has no limit, because HTTP is its normal route.
+// needsLimit reports whether the client has many holds and has lost its stream. A client that has
+// never had a stream needs no limit, because HTTP is its normal route.
+func (e *endpoint) needsLimit() bool {
+	c := e.caller
+	if c.Holds.Load() <= maxFallbackConns || c.fastestHandshake.Load() == 0 {
+		return false
+	}
+	s := e.stream.current.Load()
+	return s == nil || !s.isOpen()
+}
+
+// transportFor returns the transport for sending call as an HTTP request.
 func (e *endpoint) transportFor(ctx context.Context, call *Call) http.RoundTripper {
 	c := e.caller
-	if !call.isRenewal() || c.Holds.Load() <= maxFallbackConns || c.fastestHandshake.Load() == 0 {
-		return e.transport
-	}
-	if s := e.stream.current.Load(); s != nil && s.isOpen() {
+	if !call.isRenewal() || !e.needsLimit() {
 		return e.transport
 	}
 	if since := e.httpWorksSince.Load(); since != nil && time.Since(*since) > fallbackPeriod {
@@ -51,7 +58,10 @@ func (e *endpoint) transportFor(ctx context.Context, call *Call) http.RoundTripp
 func (e *endpoint) noteHTTPRenewal(failed *failure) {
 	switch {
 	case failed == nil:
-		e.httpWorksSince.CompareAndSwap(nil, new(time.Now()))
+		isFirst := e.httpWorksSince.CompareAndSwap(nil, new(time.Now()))
+		if isFirst && e.needsLimit() {
+			e.stream.dialNow() // upgrades that failed during the outage must not delay the stream
+		}
 	case failed.retry && !failed.timedOut():
 		e.httpWorksSince.Store(nil)
 	}

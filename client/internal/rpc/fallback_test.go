@@ -77,3 +77,42 @@ func TestLimitOnHTTPRenewals(t *testing.T) {
 		})
 	}
 }
+
+// A TCP load balancer accepts and closes connections during an outage, which lengthens the backoff
+// between upgrades. Waiting for that backoff would end the limit before a stream is open.
+func TestStreamIsRetriedWhenHTTPRenewalsWorkAgain(t *testing.T) {
+	for holds, want := range map[int64]int64{maxFallbackConns: 0, maxFallbackConns + 1: 1} {
+		bubble.Test(t, func(t *testing.T) {
+			var upgrades atomic.Int64
+			listener := memnet.Listen("proxy")
+			server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path != "/extend" {
+					upgrades.Add(1)
+					w.WriteHeader(http.StatusBadRequest)
+					return
+				}
+				w.Write([]byte(`{"tokens":[]}`))
+			})}
+			go server.Serve(listener)
+			defer server.Close()
+			c := New([]*url.URL{{Scheme: "http", Host: "127.0.0.1", Path: "/"}}, Options{NoProxy: true, Timeout: -1})
+			defer c.Close()
+			c.names.Connect = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.Dial(ctx) }
+			c.Holds.Store(holds)
+			c.fastestHandshake.Store(int64(time.Millisecond))
+
+			// The first renewal starts the backoff. Only its success may cause another upgrade.
+			for range 3 {
+				call := &Call{Op: wire.OpExtend, Body: func(dst []byte) []byte { return append(dst, "{}"...) }}
+				if _, err := c.Do(t.Context(), call); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(minStreamRetry / 10)
+			}
+			if got := upgrades.Load() - 1; got != want {
+				t.Errorf("with %d holds: got %d upgrades during the backoff, want %d", holds, got, want)
+			}
+			time.Sleep(time.Minute) // lets the handlers finish
+		})
+	}
+}
