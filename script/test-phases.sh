@@ -27,6 +27,15 @@ target() {
 	phase "$1" make --no-print-directory "$1"
 }
 
+# beside NAME COMMAND...: run the target NAME at the same time as COMMAND, and print its output last.
+# This is a pipeline because a background job would ignore SIGINT.
+beside() {
+	other=$1
+	shift
+	{ target "$other" >"$work/other" 2>&1; } | { "$@" </dev/null; }
+	cat "$work/other"
+}
+
 stop_if_failed() {
 	if grep -q 'FAILED$' "$summary"; then
 		exit 1
@@ -65,11 +74,12 @@ if [ "$suite" = merge ]; then
 fi
 
 phase compile compile
-phase race race
-target test-commands
+
+# Each of these phases alone would leave a core idle for much of the time.
+beside test-commands phase race race
+beside test-python target test-typescript
+
 # The scenarios and the failovers use the client that test-typescript compiles.
-target test-typescript
-target test-python
 phase scenarios sh script/test-python.sh scenarios
 target test-modules
 if [ "$suite" = merge ]; then

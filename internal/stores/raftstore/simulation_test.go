@@ -40,7 +40,7 @@ func TestSimulation(t *testing.T) {
 	}
 	seeds := cmp.Or(*simSeeds, needs.Cases(10, 100))
 	if racetest.Enabled {
-		seeds = min(seeds, seedsWithRaceDetector)
+		seeds = min(seeds, seedsWithRaceDetector())
 	}
 	did := map[string]int{}
 	for i := range seeds {
@@ -56,9 +56,14 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// seedsWithRaceDetector is the number of seeds to run under the race detector. Each takes ten times
-// as long, and any seed can reveal a race.
-const seedsWithRaceDetector = 10
+// seedsWithRaceDetector returns the number of seeds to run under the race detector. Each takes ten
+// times as long, and any seed can reveal a race.
+func seedsWithRaceDetector() int {
+	if needs.Quick() {
+		return 2
+	}
+	return 10
+}
 
 // With the race detector, this test runs most of the simulation, and a part of the conformance suite, in a test binary without it.
 // The rest of the simulation shows races in a cluster, and so do TestLimitsOfThreeNodes and the histories of past locks.

@@ -21,6 +21,10 @@ var short = testing.Short
 // All reports whether every test has to run.
 func All() bool { return os.Getenv("HOLDFAST_TEST_ALL") != "" }
 
+// Quick reports whether the tests are part of make test-merge, which leaves the longer random runs
+// to make test-all.
+func Quick() bool { return os.Getenv("HOLDFAST_TEST_QUICK") != "" }
+
 // Integration skips the test under -short, because it runs real processes or clusters on the real
 // clock.
 func Integration(t testing.TB) {
@@ -75,7 +79,7 @@ func Missing(t testing.TB, message string) {
 // Cases returns how many random cases a test should try. It returns the second argument under make
 // test-all, and the first argument otherwise.
 func Cases(few, all int) int {
-	if All() && os.Getenv("HOLDFAST_TEST_QUICK") == "" {
+	if All() && !Quick() {
 		return all
 	}
 	return few
