@@ -17,7 +17,7 @@ func TestNavigationBetweenViews(t *testing.T) {
 	s.lock("earlier-owner", "", "released")()
 	s.lock("u", "", "held")
 	p := s.browse(desktop).waitLive()
-	p.wantShown("version", "v1.5.0")
+	p.wantShown("version", releaseVersion(t))
 	p.wantText(`[...document.querySelectorAll(".about a")].map((a) => a.href).join(" ")`, s.url("/openapi.yaml")+" "+s.url("/metrics"))
 	for _, view := range []struct{ link, section, text, title string }{
 		{"nav-jobs", "jobs", "No jobs have run yet", "Jobs · Holdfast"},

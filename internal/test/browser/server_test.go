@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,6 +20,16 @@ import (
 	"holdfast/internal/locks/problems"
 	"holdfast/internal/stores/memory"
 )
+
+// releaseVersion returns the version of the working tree, so that the screenshots show it.
+func releaseVersion(t testing.TB) string {
+	t.Helper()
+	number, err := os.ReadFile("../../../VERSION")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return "v" + strings.TrimSpace(string(number))
+}
 
 // testServer is an HTTP server backed by a memory store. It can be stopped and restarted.
 type testServer struct {
@@ -59,7 +71,7 @@ func (s *testServer) up() {
 	if s.address == "" {
 		s.address = listener.Addr().String()
 	}
-	handler := api.New(s.store, api.Options{Count: s.store.Count, State: s.currentState, Version: "v1.5.0", Logger: slog.New(slog.DiscardHandler)})
+	handler := api.New(s.store, api.Options{Count: s.store.Count, State: s.currentState, Version: releaseVersion(s.t), Logger: slog.New(slog.DiscardHandler)})
 	server := &http.Server{Handler: s.wrap(handler), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
 	go server.Serve(listener)
 	s.down = func() {
