@@ -12,7 +12,8 @@ PRELUDE = """
 import asyncio, os, resource, sys, threading, time
 from holdfast_lock import Client, Error, Unavailable
 
-resource.setrlimit(resource.RLIMIT_NOFILE, (40, 40))
+soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+resource.setrlimit(resource.RLIMIT_NOFILE, (40, hard_limit))
 locks, key, files = Client(sys.argv[1], patience=60), sys.argv[2], []
 
 def use_up_files():
@@ -32,6 +33,10 @@ def await_renewals(held):
 
 # More threads wait for a job than the process can open connections. The test
 # may cut all connections while the program waits for a line.
+#
+# The reserve covers only renewals and the end of a block. A native thread that
+# is preempted after its grant can lose its connection to a waiter and stall
+# the queue, so threads get more files once the owner has finished.
 WAITERS = """
 runs = []
 job = locks.once(key, done=600, exp=6)
@@ -44,6 +49,8 @@ with job as held:
     print("renewed", flush=True)
     sys.stdin.readline()
     await_renewals(held)
+if "gevent" not in sys.modules:
+    resource.setrlimit(resource.RLIMIT_NOFILE, (soft_limit, hard_limit))
 for waiter in waiters:
     waiter.join()
 print(len(runs), "repeats")
@@ -102,7 +109,7 @@ class FileLimitTest(TestCase):
         if isinstance(proxy, Proxy):
             proxy.cut()
         output, _ = process.communicate("\n", timeout=90)
-        self.assertEqual(output, "0 repeats\n")
+        self.assertEqual(output, "0 repeats\n", output[-5000:])
 
     @needs("gevent")
     def test_waiters_cannot_make_the_owner_lose_its_lock(self):
