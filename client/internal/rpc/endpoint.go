@@ -32,6 +32,7 @@ type endpoint struct {
 	proxyTimeout atomic.Int64
 
 	httpWorksSince atomic.Pointer[time.Time] // see noteHTTPRenewal; a new stream resets it to nil
+	httpFailures   atomic.Int64              // how many HTTP renewals have failed since the last success
 
 	pinging  chan struct{} // semaphore that guards the next two fields
 	pingedAt clock.Instant // when the last shared ping finished

@@ -15,6 +15,10 @@ const maxFallbackConns = 64
 // have stopped passing streams, and on a slow link, so few connections cannot renew thousands of holds.
 const fallbackPeriod = 500 * time.Millisecond
 
+// The limit returns after outageFailures HTTP renewals have failed in a row. Among thousands of
+// renewals, occasional failures would otherwise make it permanent.
+const outageFailures = 8
+
 // addFallback creates the counterpart of the transport t to which maxFallbackConns applies. The
 // limit needs its own transport, because waiting lock requests would use up the connections.
 func (c *Caller) addFallback(t *http.Transport) {
@@ -53,16 +57,20 @@ func (e *endpoint) transportFor(ctx context.Context, call *Call) http.RoundTripp
 	return e.transport // the program has provided the transport
 }
 
-// noteHTTPRenewal records the result of a renewal over HTTP. A temporary failure restores the limit,
-// because the server may be restarting. A timeout does not, because the limit may have caused it.
+// noteHTTPRenewal records the result of a renewal over HTTP. Temporary failures restore the limit,
+// because the server may be restarting. Timeouts do not, because the limit may have caused them.
 func (e *endpoint) noteHTTPRenewal(failed *failure) {
 	switch {
 	case failed == nil:
+		e.httpFailures.Store(0)
 		isFirst := e.httpWorksSince.CompareAndSwap(nil, new(time.Now()))
 		if isFirst && e.needsLimit() {
 			e.stream.dialNow() // upgrades that failed during the outage must not delay the stream
 		}
 	case failed.retry && !failed.timedOut():
-		e.httpWorksSince.Store(nil)
+		failures := e.httpFailures.Add(1)
+		if failures >= outageFailures {
+			e.httpWorksSince.Store(nil)
+		}
 	}
 }

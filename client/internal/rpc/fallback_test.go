@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -26,7 +27,8 @@ func TestLimitOnHTTPRenewals(t *testing.T) {
 	}{
 		{"applies at first", nil, 2 * time.Second, maxFallbackConns},
 		{"ends when HTTP works", []int{200}, 2 * time.Second, holds},
-		{"returns in a restart", []int{200, 503}, 2 * time.Second, maxFallbackConns},
+		{"returns in a restart", append([]int{200}, slices.Repeat([]int{503}, outageFailures)...), 2 * time.Second, maxFallbackConns},
+		{"ignores occasional failures", slices.Repeat([]int{200, 503}, outageFailures), 2 * time.Second, holds},
 		{"spares short timeouts", nil, 3 * roundTrip, holds},
 	} {
 		t.Run(test.name, func(t *testing.T) {

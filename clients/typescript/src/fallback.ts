@@ -11,12 +11,16 @@ const maxRenewals = 16;
 /** The pause between handshakes while renewals wait, in ms. */
 const handshakePause = 500;
 
+/** How many HTTP renewals must fail in a row to restore the limit. Occasional failures would otherwise make it permanent. */
+const outageFailures = 8;
+
 /** The HTTP renewals to one server. The limit does not apply while that server serves them but rejects or ignores handshakes. */
 export class RenewalFallback {
   readonly #openStream: () => Promise<boolean>;
   #inFlight = 0;
   #waiting = 0;
-  #httpWorksSince: Instant | undefined; // undefined unless the last HTTP renewal has succeeded
+  #failures = 0; // since the last HTTP renewal that succeeded
+  #httpWorksSince: Instant | undefined; // the first success since the last stream or outage
   #httpOnly = false; // a handshake has failed although HTTP worked
   #reopening: Promise<void> | undefined;
 
@@ -36,8 +40,13 @@ export class RenewalFallback {
   async send<T>(request: () => Promise<T | Failure>): Promise<T | Failure> {
     this.#inFlight++;
     const result = await request().finally(() => this.#inFlight--);
-    if (result instanceof Failure) [this.#httpWorksSince, this.#httpOnly] = [undefined, false];
-    else this.#httpWorksSince ??= now();
+    if (result instanceof Failure) {
+      this.#failures++;
+      if (this.#failures >= outageFailures) [this.#httpWorksSince, this.#httpOnly] = [undefined, false];
+    } else {
+      this.#failures = 0;
+      this.#httpWorksSince ??= now();
+    }
     return result;
   }
 
