@@ -33,6 +33,7 @@ type endpoint struct {
 
 	httpWorksSince atomic.Pointer[time.Time] // see noteHTTPRenewal; a new stream resets it to nil
 	httpFailures   atomic.Int64              // how many HTTP renewals have failed since the last success
+	fallbackTurns  chan struct{}             // semaphore for the renewals to which maxFallbackConns applies
 
 	pinging  chan struct{} // semaphore that guards the next two fields
 	pingedAt clock.Instant // when the last shared ping finished
@@ -48,6 +49,7 @@ type endpoint struct {
 func newEndpoint(c *Caller, server *url.URL, transport http.RoundTripper) *endpoint {
 	e := &endpoint{caller: c, url: server, host: server.Host, transport: transport, pinging: make(chan struct{}, 1)}
 	e.stream = &lazyStream{endpoint: e}
+	e.fallbackTurns = make(chan struct{}, maxFallbackConns)
 	e.readiness.turn = make(chan struct{}, 1)
 	e.waiterCheck = newDownCheck(e, waiterCheckEvery, waiterPatience)
 	e.watcherCheck = newDownCheck(e, watcherCheckEvery, watcherPatience)

@@ -39,22 +39,45 @@ func (e *endpoint) needsLimit() bool {
 	return s == nil || !s.isOpen()
 }
 
-// transportFor returns the transport for sending call as an HTTP request.
+// httpWorks reports whether HTTP renewals have worked for long enough to end the limit.
+func (e *endpoint) httpWorks() bool {
+	since := e.httpWorksSince.Load()
+	return since != nil && time.Since(*since) > fallbackPeriod
+}
+
+// transportFor returns the transport for sending call as an HTTP request. While the limit applies,
+// it waits for the renewal's turn. The caller must cancel ctx when the request has finished.
 func (e *endpoint) transportFor(ctx context.Context, call *Call) http.RoundTripper {
 	c := e.caller
-	if !call.isRenewal() || !e.needsLimit() {
-		return e.transport
-	}
-	if since := e.httpWorksSince.Load(); since != nil && time.Since(*since) > fallbackPeriod {
+	if !call.isRenewal() || !e.needsLimit() || e.httpWorks() {
 		return e.transport
 	}
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= fallbackPeriod {
 		return e.transport // the renewal has no time to wait for a connection
 	}
 	if t, ok := e.transport.(*http.Transport); ok && c.fallbacks[t] != nil {
-		return c.fallbacks[t]
+		return e.awaitTurn(ctx, c.fallbacks[t])
 	}
 	return e.transport // the program has provided the transport
+}
+
+// awaitTurn returns limited once that transport has room, or the normal transport if the limit ends
+// first. In the transport's own queue, a renewal would keep waiting after the limit has ended.
+func (e *endpoint) awaitTurn(ctx context.Context, limited http.RoundTripper) http.RoundTripper {
+	for {
+		select {
+		case e.fallbackTurns <- struct{}{}:
+			context.AfterFunc(ctx, func() { <-e.fallbackTurns })
+			return limited
+		case <-ctx.Done():
+			return limited // the transport reports the error
+		case <-time.After(fallbackPeriod / 5):
+			// A new stream shows that the server has restarted, so the remaining renewals stay limited.
+			if e.httpWorks() && e.needsLimit() {
+				return e.transport
+			}
+		}
+	}
 }
 
 // noteHTTPRenewal records the result of a renewal over HTTP. Temporary failures restore the limit,

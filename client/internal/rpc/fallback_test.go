@@ -34,8 +34,7 @@ func TestLimitOnHTTPRenewals(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				var status, arrived atomic.Int64
-				listener := memnet.Listen("proxy")
-				server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				c := callerWithLostStream(t, holds, func(w http.ResponseWriter, r *http.Request) {
 					if r.URL.Path != "/extend" {
 						w.WriteHeader(http.StatusBadRequest)
 						return
@@ -44,18 +43,11 @@ func TestLimitOnHTTPRenewals(t *testing.T) {
 					time.Sleep(roundTrip)
 					w.WriteHeader(int(status.Load()))
 					w.Write([]byte(`{"tokens":[]}`))
-				})}
-				go server.Serve(listener)
-				defer server.Close()
-				c := New([]*url.URL{{Scheme: "http", Host: "127.0.0.1", Path: "/"}}, Options{NoProxy: true, Timeout: -1})
-				defer c.Close()
-				c.names.Connect = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.Dial(ctx) }
-				c.Holds.Store(holds)
-				c.fastestHandshake.Store(int64(roundTrip))
+				})
 				renew := func() {
 					ctx, cancel := context.WithTimeout(t.Context(), test.timeout)
 					defer cancel()
-					c.Do(ctx, &Call{Op: wire.OpExtend, Body: func(dst []byte) []byte { return append(dst, "{}"...) }})
+					c.Do(ctx, emptyRenewal())
 				}
 				for _, earlier := range test.earlier {
 					status.Store(int64(earlier))
@@ -80,33 +72,55 @@ func TestLimitOnHTTPRenewals(t *testing.T) {
 	}
 }
 
+// Under the limit, these renewals would take much longer than their timeout.
+func TestWaitingRenewalsProceedWhenTheLimitEnds(t *testing.T) {
+	const holds, roundTrip, timeout = 1000, 300 * time.Millisecond, 2 * time.Second
+	bubble.Test(t, func(t *testing.T) {
+		c := callerWithLostStream(t, holds, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/extend" {
+				w.WriteHeader(http.StatusBadRequest)
+				return
+			}
+			time.Sleep(roundTrip)
+			w.Write([]byte(`{"tokens":[]}`))
+		})
+		var failures atomic.Int64
+		var renewals sync.WaitGroup
+		for range holds {
+			renewals.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				defer cancel()
+				if _, err := c.Do(ctx, emptyRenewal()); err != nil {
+					failures.Add(1)
+				}
+			})
+		}
+		renewals.Wait()
+		if got := failures.Load(); got != 0 {
+			t.Errorf("got %d failed renewals of %d, want none", got, holds)
+		}
+		time.Sleep(time.Minute) // lets the handlers finish
+	})
+}
+
 // A TCP load balancer accepts and closes connections during an outage, which lengthens the backoff
 // between upgrades. Waiting for that backoff would end the limit before a stream is open.
 func TestStreamIsRetriedWhenHTTPRenewalsWorkAgain(t *testing.T) {
 	for holds, want := range map[int64]int64{maxFallbackConns: 0, maxFallbackConns + 1: 1} {
 		bubble.Test(t, func(t *testing.T) {
 			var upgrades atomic.Int64
-			listener := memnet.Listen("proxy")
-			server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			c := callerWithLostStream(t, holds, func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path != "/extend" {
 					upgrades.Add(1)
 					w.WriteHeader(http.StatusBadRequest)
 					return
 				}
 				w.Write([]byte(`{"tokens":[]}`))
-			})}
-			go server.Serve(listener)
-			defer server.Close()
-			c := New([]*url.URL{{Scheme: "http", Host: "127.0.0.1", Path: "/"}}, Options{NoProxy: true, Timeout: -1})
-			defer c.Close()
-			c.names.Connect = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.Dial(ctx) }
-			c.Holds.Store(holds)
-			c.fastestHandshake.Store(int64(time.Millisecond))
+			})
 
 			// The first renewal starts the backoff. Only its success may cause another upgrade.
 			for range 3 {
-				call := &Call{Op: wire.OpExtend, Body: func(dst []byte) []byte { return append(dst, "{}"...) }}
-				if _, err := c.Do(t.Context(), call); err != nil {
+				if _, err := c.Do(t.Context(), emptyRenewal()); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(minStreamRetry / 10)
@@ -117,4 +131,22 @@ func TestStreamIsRetriedWhenHTTPRenewalsWorkAgain(t *testing.T) {
 			time.Sleep(time.Minute) // lets the handlers finish
 		})
 	}
+}
+
+// callerWithLostStream returns a Caller that has had a stream, and sends its requests to proxy.
+func callerWithLostStream(t *testing.T, holds int64, proxy http.HandlerFunc) *Caller {
+	listener := memnet.Listen("proxy")
+	server := &http.Server{Handler: proxy}
+	go server.Serve(listener)
+	t.Cleanup(func() { server.Close() })
+	c := New([]*url.URL{{Scheme: "http", Host: "127.0.0.1", Path: "/"}}, Options{NoProxy: true, Timeout: -1})
+	t.Cleanup(c.Close)
+	c.names.Connect = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.Dial(ctx) }
+	c.Holds.Store(holds)
+	c.fastestHandshake.Store(int64(time.Millisecond))
+	return c
+}
+
+func emptyRenewal() *Call {
+	return &Call{Op: wire.OpExtend, Body: func(dst []byte) []byte { return append(dst, "{}"...) }}
 }
