@@ -32,11 +32,12 @@ func (c *Caller) addFallback(t *http.Transport) {
 // never had a stream needs no limit, because HTTP is its normal route.
 func (e *endpoint) needsLimit() bool {
 	c := e.caller
-	if c.Holds.Load() <= maxFallbackConns || c.fastestHandshake.Load() == 0 {
-		return false
-	}
+	return c.Holds.Load() > maxFallbackConns && c.fastestHandshake.Load() != 0 && !e.hasStream()
+}
+
+func (e *endpoint) hasStream() bool {
 	s := e.stream.current.Load()
-	return s == nil || !s.isOpen()
+	return s != nil && s.isOpen()
 }
 
 // httpWorks reports whether HTTP renewals have worked for long enough to end the limit.
@@ -84,6 +85,8 @@ func (e *endpoint) awaitTurn(ctx context.Context, limited http.RoundTripper) htt
 // because the server may be restarting. Timeouts do not, because the limit may have caused them.
 func (e *endpoint) noteHTTPRenewal(failed *failure) {
 	switch {
+	case e.hasStream():
+		// The result will be out of date when this stream closes.
 	case failed == nil:
 		e.httpFailures.Store(0)
 		isFirst := e.httpWorksSince.CompareAndSwap(nil, new(time.Now()))

@@ -133,6 +133,20 @@ func TestStreamIsRetriedWhenHTTPRenewalsWorkAgain(t *testing.T) {
 	}
 }
 
+// After a restart, the last HTTP renewals finish when the new stream is already open.
+func TestLateRenewalDoesNotEndTheLimitOfTheNextRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		e := newEndpoint(new(Caller), new(url.URL), nil)
+		e.stream.current.Store(new(stream))
+		e.noteHTTPRenewal(nil)
+		time.Sleep(time.Hour)
+		e.stream.current.Store(nil)
+		if e.httpWorks() {
+			t.Error("got a limit that has already ended, want it to apply")
+		}
+	})
+}
+
 // callerWithLostStream returns a Caller that has had a stream, and sends its requests to proxy.
 func callerWithLostStream(t *testing.T, holds int64, proxy http.HandlerFunc) *Caller {
 	listener := memnet.Listen("proxy")
