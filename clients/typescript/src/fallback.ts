@@ -2,7 +2,7 @@
 // thousand TLS handshakes would occupy the event loop until the locks expire.
 import { settled } from "./abort.js";
 import { answerTimeout, type Call } from "./call.js";
-import { elapsed, now, sleep, type Instant } from "./clock.js";
+import { sleep } from "./clock.js";
 import { Failure } from "./failure.js";
 
 /** How many renewals may be in flight over HTTP before the others wait for a stream. */
@@ -10,6 +10,13 @@ const maxRenewals = 16;
 
 /** The pause between handshakes while renewals wait, in ms. */
 const handshakePause = 500;
+
+/**
+ * A handshake counts as ignored after this many checks, `checkInterval` ms apart, while HTTP works. Unlike a
+ * single timeout, the checks cannot run out before a busy event loop has given the handshake its turns.
+ */
+const maxChecks = 10;
+const checkInterval = 50;
 
 /** How many HTTP renewals must fail in a row to restore the limit. Occasional failures would otherwise make it permanent. */
 const outageFailures = 8;
@@ -20,32 +27,33 @@ export class RenewalFallback {
   #inFlight = 0;
   #waiting = 0;
   #failures = 0; // since the last HTTP renewal that succeeded
-  #httpWorksSince: Instant | undefined; // the first success since the last stream or outage
-  #httpOnly = false; // a handshake has failed although HTTP worked
+  #streamsOpened = 0;
+  #httpWorks = false; // an HTTP renewal has succeeded since the last stream or outage
+  #httpOnly = false; // a handshake has failed or was ignored although HTTP worked
   #reopening: Promise<void> | undefined;
 
-  /** `openStream` makes one attempt, and returns whether a stream is open. It must not reject. */
+  /** `openStream` makes one attempt, and returns whether a stream is open. */
   constructor(openStream: () => Promise<boolean>) {
     this.#openStream = openStream;
   }
 
   /** Whether another renewal may use HTTP. */
   get hasRoom(): boolean {
-    // A handshake that gets no response takes too long to fail.
-    const streamIsOverdue = this.#httpWorksSince !== undefined && elapsed(this.#httpWorksSince) > handshakePause;
-    return this.#inFlight < maxRenewals || this.#httpOnly || streamIsOverdue;
+    return this.#inFlight < maxRenewals || this.#httpOnly;
   }
 
   /** Runs `request`, which sends a renewal over HTTP. */
   async send<T>(request: () => Promise<T | Failure>): Promise<T | Failure> {
+    const streamsBefore = this.#streamsOpened;
     this.#inFlight++;
     const result = await request().finally(() => this.#inFlight--);
+    if (this.#streamsOpened !== streamsBefore) return result; // see noteStream
     if (result instanceof Failure) {
       this.#failures++;
-      if (this.#failures >= outageFailures) [this.#httpWorksSince, this.#httpOnly] = [undefined, false];
+      if (this.#failures >= outageFailures) [this.#httpWorks, this.#httpOnly] = [false, false];
     } else {
       this.#failures = 0;
-      this.#httpWorksSince ??= now();
+      this.#httpWorks = true;
     }
     return result;
   }
@@ -60,16 +68,30 @@ export class RenewalFallback {
 
   /** Forgets what was known about HTTP, because it will be out of date when the new stream ends. */
   noteStream(): void {
-    [this.#httpWorksSince, this.#httpOnly] = [undefined, false];
+    this.#streamsOpened++;
+    [this.#httpWorks, this.#httpOnly] = [false, false];
   }
 
   async #reopen(): Promise<void> {
     while (this.#waiting > 0) {
-      const httpWorked = this.#httpWorksSince !== undefined;
-      if (await this.#openStream()) return;
-      this.#httpOnly = httpWorked && this.#httpWorksSince !== undefined;
+      const httpWorked = this.#httpWorks;
+      const outcome = await this.#tryHandshake();
+      if (outcome === "opened") return;
+      this.#httpOnly = this.#httpWorks && (httpWorked || outcome === "ignored");
       if (this.#httpOnly) return;
       await sleep(handshakePause, undefined, { unref: true });
     }
+  }
+
+  /** Starts a handshake, and returns its outcome. An ignored handshake keeps running, but would take too long to fail. */
+  async #tryHandshake(): Promise<"opened" | "failed" | "ignored"> {
+    const handshake = this.#openStream().catch(() => false); // `settled` would report a rejection like a timeout
+    let checks = 0;
+    while (checks < maxChecks) {
+      const opened = await settled(handshake, undefined, checkInterval);
+      if (opened !== undefined) return opened ? "opened" : "failed";
+      if (this.#httpWorks) checks++;
+    }
+    return "ignored";
   }
 }

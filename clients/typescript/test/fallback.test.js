@@ -1,20 +1,29 @@
-// When the limit on HTTP renewals returns. many-locks.test.js tests the limit against real servers.
+// When the limit on HTTP renewals ends and returns. many-locks.test.js tests the limit against real servers.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { noAnswer } from "../dist/failure.js";
 import { RenewalFallback } from "../dist/fallback.js";
-import { timeout, until } from "./server.js";
+import { timeout } from "./server.js";
 
 const succeed = async () => ({});
 const fail = async () => noAnswer(new URL("http://127.0.0.1"), new Error("connection reset"));
+const hang = () => new Promise(() => {});
 
-/** Returns a fallback that has lifted its limit, and has more renewals in flight than the limit allows. */
-async function withLiftedLimit() {
-  const fallback = new RenewalFallback(async () => false);
-  for (let i = 0; i < 100; i++) void fallback.send(() => new Promise(() => {}));
+/** Returns a fallback that has more renewals in flight than its limit allows. */
+function atLimit(openStream) {
+  const fallback = new RenewalFallback(openStream);
+  for (let i = 0; i < 100; i++) void fallback.send(hang);
   assert.equal(fallback.hasRoom, false);
+  return fallback;
+}
+
+/** Like `atLimit`, but an ignored handshake has lifted the limit. */
+async function withLiftedLimit() {
+  const fallback = atLimit(hang);
   await fallback.send(succeed);
-  await until(() => fallback.hasRoom);
+  await fallback.awaitStream({ answerTimeout: timeout });
+  assert.equal(fallback.hasRoom, true);
   return fallback;
 }
 
@@ -30,5 +39,29 @@ test("occasional failures do not restore the limit on HTTP renewals", { timeout 
 test("an outage restores the limit on HTTP renewals", { timeout }, async () => {
   const fallback = await withLiftedLimit();
   for (let i = 0; i < 16; i++) await fallback.send(fail);
+  assert.equal(fallback.hasRoom, false);
+});
+
+test("a busy event loop does not lift the limit on HTTP renewals during a handshake", { timeout }, async () => {
+  let finishHandshake;
+  const fallback = atLimit(() => new Promise((resolve) => (finishHandshake = resolve)));
+  await fallback.send(succeed);
+  const waiting = fallback.awaitStream({ answerTimeout: timeout });
+  for (let turn = 0; turn < 3; turn++) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+    await setImmediate();
+  }
+  const { hasRoom } = fallback;
+  finishHandshake(true);
+  await waiting;
+  assert.equal(hasRoom, false);
+});
+
+test("a response that arrives after a new stream does not lift the limit in the next restart", { timeout }, async () => {
+  const fallback = atLimit(async () => false);
+  const late = fallback.send(succeed);
+  fallback.noteStream();
+  await late;
+  await fallback.awaitStream({ answerTimeout: 100 });
   assert.equal(fallback.hasRoom, false);
 });

@@ -189,7 +189,6 @@ test("renewals use HTTP without a limit behind a proxy that has begun to ignore 
   proxy.ignoresStreams = true;
   cut();
   await holdfast.extend(grants[0], { exp: 600_000 });
-  await sleep(600); // longer than the pause between handshakes
   proxy.withheld = new Set();
   const ending = new AbortController();
   t.after(() => ending.abort());
