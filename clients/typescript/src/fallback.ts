@@ -21,6 +21,16 @@ const checkInterval = 50;
 /** How many HTTP renewals must fail in a row to restore the limit. Occasional failures would otherwise make it permanent. */
 const outageFailures = 8;
 
+/** Returns for how many ms a renewal may wait for a stream. It needs the other half of its timeout for the request. */
+function maxWait(call: Call): number {
+  return (call.answerTimeout ?? answerTimeout) / 2;
+}
+
+/** Whether a renewal can wait until an ignored handshake lifts the limit. If not, its TTL is too short for the limit to apply. */
+export function canAwaitStream(call: Call): boolean {
+  return maxWait(call) >= maxChecks * checkInterval;
+}
+
 /** The HTTP renewals to one server. The limit does not apply while that server serves them but rejects or ignores handshakes. */
 export class RenewalFallback {
   readonly #openStream: () => Promise<boolean>;
@@ -62,7 +72,7 @@ export class RenewalFallback {
   async awaitStream(call: Call): Promise<void> {
     this.#waiting++;
     this.#reopening ??= this.#reopen().finally(() => (this.#reopening = undefined));
-    await settled(this.#reopening, call.signal, (call.answerTimeout ?? answerTimeout) / 2).finally(() => this.#waiting--);
+    await settled(this.#reopening, call.signal, maxWait(call)).finally(() => this.#waiting--);
     call.signal?.throwIfAborted();
   }
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { noAnswer } from "../dist/failure.js";
-import { RenewalFallback } from "../dist/fallback.js";
+import { canAwaitStream, RenewalFallback } from "../dist/fallback.js";
 import { timeout } from "./server.js";
 
 const succeed = async () => ({});
@@ -64,4 +64,10 @@ test("a response that arrives after a new stream does not lift the limit in the 
   await late;
   await fallback.awaitStream({ answerTimeout: 100 });
   assert.equal(fallback.hasRoom, false);
+});
+
+test("the limit on HTTP renewals spares attempts that have no time to wait for a handshake", () => {
+  assert.equal(canAwaitStream({ answerTimeout: 600 }), false, "a TTL of 3 s");
+  assert.equal(canAwaitStream({ answerTimeout: 1000 }), true, "the default TTL with five servers");
+  assert.equal(canAwaitStream({}), true, "a call of extend");
 });
