@@ -42,7 +42,7 @@ export class RenewalFallback {
   #httpOnly = false; // a handshake has failed or was ignored although HTTP worked
   #reopening: Promise<void> | undefined;
 
-  /** `openStream` makes one attempt, and returns whether a stream is open. */
+  /** `openStream` makes one attempt, and returns whether a stream is open. It must not reject. */
   constructor(openStream: () => Promise<boolean>) {
     this.#openStream = openStream;
   }
@@ -95,10 +95,11 @@ export class RenewalFallback {
 
   /** Starts a handshake, and returns its outcome. An ignored handshake keeps running, but would take too long to fail. */
   async #tryHandshake(): Promise<"opened" | "failed" | "ignored"> {
-    const handshake = this.#openStream().catch(() => false); // `settled` would report a rejection like a timeout
+    const handshake = this.#openStream();
     let checks = 0;
     while (checks < maxChecks) {
-      const opened = await settled(handshake, undefined, checkInterval);
+      const nextCheck = sleep(checkInterval, undefined, { unref: true }).then(() => undefined);
+      const opened = await Promise.race([handshake, nextCheck]);
       if (opened !== undefined) return opened ? "opened" : "failed";
       if (this.#httpWorks) checks++;
     }

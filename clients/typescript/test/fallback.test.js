@@ -71,3 +71,15 @@ test("the limit on HTTP renewals spares attempts that have no time to wait for a
   assert.equal(canAwaitStream({ answerTimeout: 1000 }), true, "the default TTL with five servers");
   assert.equal(canAwaitStream({}), true, "a call of extend");
 });
+
+test("a handshake for which no renewal waits does not keep the process alive", { timeout }, async () => {
+  const timers = () => process.getActiveResourcesInfo().filter((name) => name === "Timeout").length;
+  let finishHandshake;
+  const fallback = atLimit(() => new Promise((resolve) => (finishHandshake = resolve)));
+  const before = timers();
+  await fallback.awaitStream({ answerTimeout: 10 });
+  await setImmediate();
+  const after = timers();
+  finishHandshake(true);
+  assert.equal(after, before);
+});
