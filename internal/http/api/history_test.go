@@ -38,6 +38,7 @@ func owners(h holdfast.History) string {
 func TestHistoryOfAKey(t *testing.T) {
 	s := open(t)
 	s.Post("/lock", `{"uid":"a","keys":"deploy/production","note":"release 12","exp":3600000}`).WantStatus(200)
+	time.Sleep(2 * time.Millisecond) // a query below asks for the owner 1 ms before the handover
 	s.PostAsync(t.Context(), "/lock", `{"uid":"b","keys":"deploy/production","wait":3600000,"exp":3600000}`)
 	s.AwaitQueue("deploy/production", "b")
 	s.Do("DELETE", "/locks/deploy%2Fproduction?reason=the+runner+is+gone", "").WantStatus(200)
