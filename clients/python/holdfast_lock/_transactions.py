@@ -130,7 +130,11 @@ class Django(Transaction):
         self.db.set_autocommit(True)  # also runs the on_commit callbacks
 
     def _roll_back(self) -> None:
-        super()._roll_back()
+        try:
+            super()._roll_back()
+        except Exception:
+            self.db.close()  # as atomic does, so that Django reconnects
+            raise
         self.db.set_autocommit(True)
 
 
