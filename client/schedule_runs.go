@@ -29,18 +29,19 @@ type scheduledRun struct {
 
 // runTracker decides which runs of a scheduled job this process attempts.
 type runTracker struct {
-	client *Client
-	query  url.Values
-	began  clock.Instant
-	first  time.Time // the scheduled time in the first response
+	client  *Client
+	query   url.Values
+	catchUp time.Duration
+	began   clock.Instant
+	first   time.Time // the scheduled time in the first response
 
 	seen    []string        // the keys of the latest runs, oldest first
 	pending map[string]bool // those that this process has yet to attempt
 }
 
-func (c *Client) newRunTracker(job, cron string, lateAfter time.Duration) *runTracker {
+func (c *Client) newRunTracker(job, cron string, lateAfter, catchUp time.Duration) *runTracker {
 	query := queryOf(map[string]any{"job": job, "schedule": cron, "late_after": lateAfter.Milliseconds(), "uid": c.newUID()})
-	return &runTracker{client: c, query: query, began: clock.Now(), pending: map[string]bool{}}
+	return &runTracker{client: c, query: query, catchUp: catchUp, began: clock.Now(), pending: map[string]bool{}}
 }
 
 // hasStarted reports whether a server has accepted the schedule.
@@ -69,7 +70,8 @@ func (t *runTracker) resolve(ctx context.Context) (scheduledRun, error) {
 }
 
 // latest returns the job's latest run. A run from before this process's start becomes due only if
-// it is in progress, because a first deployment would otherwise repeat work.
+// it is in progress or within the catch-up period, because a first deployment would otherwise
+// repeat work.
 func (t *runTracker) latest(ctx context.Context) (scheduledRun, error) {
 	run, err := t.resolve(ctx)
 	if err != nil || slices.Contains(t.seen, run.Key) {
@@ -78,7 +80,9 @@ func (t *runTracker) latest(ctx context.Context) (scheduledRun, error) {
 	if !t.hasStarted() {
 		t.first = run.Time
 	}
-	pending := run.Time.After(t.first) || run.Age <= t.began.Elapsed()
+	ageAtStart := run.Age - t.began.Elapsed()
+	catchesUp := run.Time.Equal(t.first) && ageAtStart <= t.catchUp
+	pending := run.Time.After(t.first) || ageAtStart <= 0 || catchesUp
 	if !pending {
 		pending, err = t.client.Check(ctx, []string{run.Key})
 		if err != nil {

@@ -94,6 +94,7 @@ func TestScheduleRejectsOptionsThatItWouldIgnore(t *testing.T) {
 	work := func(context.Context, []holdfast.Token, time.Time) error { return nil }
 	for name, option := range map[string]client.Option{
 		"UID": client.UID("web-1"), "Patience": client.Patience(time.Hour), "Exp": client.Exp(25 * time.Hour), "LateAfter": client.LateAfter(-time.Hour),
+		"CatchUp": client.CatchUp(-time.Hour),
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		err := locks.Schedule(ctx, "report", "@daily UTC", work, option)

@@ -24,6 +24,9 @@ func startSchedule(locks *client.Client, name string, words []string) *work {
 		if late, found := strings.CutPrefix(word, "late="); found {
 			options = append(options, client.LateAfter(milliseconds(late)))
 		}
+		if period, found := strings.CutPrefix(word, "catchup="); found {
+			options = append(options, client.CatchUp(milliseconds(period)))
+		}
 	}
 	job := func(ctx context.Context, tokens []holdfast.Token, at time.Time) error {
 		w.say("works:" + tokens[0].Key + "@" + at.UTC().Format("2006-01-02T15:04"))

@@ -1,7 +1,7 @@
 // The command `schedule` of driver.mjs; schedule_scenario.py describes it.
 
 /** Starts a schedule, and returns the object through which later commands control it. */
-export function startSchedule(holdfast, name, job, cron, { exp, late }) {
+export function startSchedule(holdfast, name, job, cron, { exp, late, catchup }) {
   const work = { stop: new AbortController() };
   const run = (signal, [token], time) =>
     new Promise((resolve, reject) => {
@@ -26,6 +26,7 @@ export function startSchedule(holdfast, name, job, cron, { exp, late }) {
     cron: cron.replaceAll("+", " "),
     exp: exp && Number(exp),
     lateAfter: late && Number(late),
+    catchUp: catchup && Number(catchup),
     signal: work.stop.signal,
   };
   holdfast.schedule(job, options, run).then(

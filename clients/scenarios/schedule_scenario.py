@@ -11,7 +11,7 @@ first line is `clock TIME`, optionally followed by one of these words:
 
 All times are in UTC. A driver needs one more command:
 
-    NAME schedule JOB CRON [exp=MS] [late=MS]
+    NAME schedule JOB CRON [exp=MS] [late=MS] [catchup=MS]
                     starts a schedule; CRON has plus signs instead of spaces.
                     Each run reports NAME works:KEY@TIME, with the key of its
                     lock token, and NAME interrupted if it is cancelled. The

@@ -19,8 +19,9 @@ def announce(name: str, held: Held, time: datetime) -> None:
     say(name, f"works:{key}@{utc:%Y-%m-%dT%H:%M}")
 
 
-def options_of(exp: str = "300000", late: str = "3600000") -> dict[str, float]:
-    return {"exp": int(exp) / 1000, "late_after": int(late) / 1000}
+def options_of(**given: str) -> dict[str, float]:
+    names = {"exp": "exp", "late": "late_after", "catchup": "catch_up"}
+    return {names[name]: int(ms) / 1000 for name, ms in given.items()}
 
 
 class InTask:

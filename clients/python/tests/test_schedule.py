@@ -117,6 +117,8 @@ class ScheduleTest(TestCase):
             self.locks.schedule("report", "@daily UTC", coroutine)
         with self.assertRaisesRegex(ValueError, "exp"):
             self.locks.schedule("report", "@daily UTC", print, exp=0)
+        with self.assertRaisesRegex(ValueError, "catch_up"):
+            self.locks.schedule("report", "@daily UTC", print, catch_up=-1)
         with self.assertLogs("holdfast_lock", "ERROR"):
             with self.assertRaisesRegex(Error, "time zone"):
                 self.locks.schedule("report", "@daily", print).wait(60)

@@ -34,12 +34,14 @@ const rememberedRuns = 64;
 /** Decides which runs of a scheduled job this process attempts. */
 export class RunTracker {
   readonly #client: RunClient;
+  readonly #catchUp: number;
   readonly #began = now();
   #first: number | undefined; // the scheduled time in the first response
   readonly #pending = new Map<string, boolean>(); // whether this process has yet to attempt a run, oldest first
 
-  constructor(client: RunClient) {
+  constructor(client: RunClient, catchUp: number) {
     this.#client = client;
+    this.#catchUp = catchUp;
   }
 
   /** Whether a server has accepted the schedule. */
@@ -59,14 +61,16 @@ export class RunTracker {
 
   /**
    * Returns the job's latest run. A run from before this process's start becomes due only if it is
-   * in progress, because a first deployment would otherwise repeat work.
+   * in progress or within the catch-up period, because a first deployment would otherwise repeat work.
    */
   async latest(signal: AbortSignal | undefined): Promise<Run> {
     const run = await this.#resolve(signal);
     if (this.#pending.has(run.key)) return run;
     this.#first ??= run.at;
-    const isNew = run.at > this.#first || run.age <= elapsed(this.#began);
-    this.#pending.set(run.key, isNew || (await this.#client.check(run.key, signal)));
+    const ageAtStart = run.age - elapsed(this.#began);
+    const isNew = run.at > this.#first || ageAtStart <= 0;
+    const catchesUp = run.at === this.#first && ageAtStart <= this.#catchUp;
+    this.#pending.set(run.key, isNew || catchesUp || (await this.#client.check(run.key, signal)));
     for (const key of [...this.#pending.keys()].slice(0, -rememberedRuns)) this.#pending.delete(key);
     return run;
   }

@@ -31,6 +31,8 @@ suite("schedule", { timeout }, () => {
     for (const [args, message] of [
       [["report", { cron, timezone: "UTC" }, work], /^timezone: is not an option/],
       [["report", { cron, exp: 0 }, work], /^exp: /],
+      [["report", { cron, catchUp: -1 }, work], /^catchUp: /],
+      [["report", { cron, catchUp: true }, work], /^catchUp: /],
       [["report", {}, work], /^cron: /],
       [["report", cron, work], /^options: /],
       [["report", { cron }], /^work: /],
