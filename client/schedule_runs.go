@@ -10,6 +10,7 @@ import (
 	"holdfast"
 	"holdfast/client/internal/clock"
 	"holdfast/client/internal/rpc"
+	"holdfast/internal/locks/jobs"
 	"holdfast/internal/wire"
 )
 
@@ -24,7 +25,7 @@ type scheduledRun struct {
 	SupersededBy          []string
 	Age, Left, Next, Done time.Duration
 
-	requested clock.Instant
+	requested, received clock.Instant
 }
 
 // runTracker decides which runs of a scheduled job this process attempts.
@@ -65,7 +66,7 @@ func (t *runTracker) resolve(ctx context.Context) (scheduledRun, error) {
 		return scheduledRun{}, err
 	}
 	run, err := wire.Read[scheduledRun](body)
-	run.requested = requested
+	run.requested, run.received = requested, clock.Now()
 	return run, err
 }
 
@@ -100,6 +101,15 @@ func (t *runTracker) latest(ctx context.Context) (scheduledRun, error) {
 // confirm returns the run to attempt after the wait for the job's lock, which may have been long.
 // The caller must check that the result is still due.
 func (t *runTracker) confirm(ctx context.Context, run scheduledRun) (scheduledRun, error) {
+	// A standby usually finds the run done, and then needs no other request.
+	done, err := t.client.Check(ctx, []string{run.Key + jobs.DoneSuffix})
+	if err != nil {
+		return run, err
+	}
+	if done {
+		t.settle(run)
+		return run, nil
+	}
 	latest, err := t.latest(ctx)
 	if err != nil {
 		return run, err

@@ -46,8 +46,8 @@ async def run_schedule(
 
 
 class _Step:
-    """Either a wait for the next scheduled time, or this process's turn at the
-    run that is due."""
+    """This process's turn if a run is due, followed by a wait for the next
+    scheduled time."""
 
     def __init__(
         self, schedule: Schedule, work: Work, is_stopped: Callable[[], bool]
@@ -63,8 +63,7 @@ class _Step:
             if self._schedule.is_due(run):
                 async with self._schedule.hold(run, None) as running:
                     await self._attempt(running, run)
-            else:
-                pause = run.sleep
+            pause = run.sleep
         except (Exception, asyncio.CancelledError) as error:
             is_cancellation = isinstance(error, asyncio.CancelledError)
             if self._unfinished:

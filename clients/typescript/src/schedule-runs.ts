@@ -19,6 +19,7 @@ export interface Run extends RunResponse {
   /** The scheduled time, in ms since 1970. */
   at: number;
   requested: Instant;
+  received: Instant;
 }
 
 /** The calls that a {@link RunTracker} makes. */
@@ -77,6 +78,11 @@ export class RunTracker {
 
   /** Returns the run to attempt, if any, after the wait for the job's lock, which may have been long. */
   async confirm(awaited: Run, signal: AbortSignal): Promise<Run | undefined> {
+    // A standby usually finds the run done, and then needs no other request.
+    if (await this.#client.check(`${awaited.key}/done`, signal)) {
+      this.settle(awaited);
+      return undefined;
+    }
     const latest = await this.latest(signal);
     if (latest.at > awaited.at) this.settle(awaited);
     const run = latest.at < awaited.at ? awaited : latest; // an earlier run comes from a server whose clock is behind
@@ -99,7 +105,7 @@ export class RunTracker {
     const requested = now();
     try {
       const response = await this.#client.resolve(signal);
-      return { ...response, at: Date.parse(response.time), requested };
+      return { ...response, at: Date.parse(response.time), requested, received: now() };
     } catch (cause) {
       if (!(cause instanceof HoldfastError) || cause.code !== "not_found") throw cause;
       throw new HoldfastError("not_found", "a schedule needs servers of version 1.8 or later: upgrade them", { cause });
