@@ -63,6 +63,7 @@ class _Step:
             if self._schedule.is_due(run):
                 async with self._schedule.hold(run, None) as running:
                     await self._attempt(running, run)
+            self._schedule.reset_backoff()
             pause = run.sleep
         except (Exception, asyncio.CancelledError) as error:
             is_cancellation = isinstance(error, asyncio.CancelledError)
