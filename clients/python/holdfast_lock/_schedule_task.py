@@ -12,7 +12,9 @@ from ._flows import Flow
 from ._hold import Held, refuse_generator
 from ._loops import loop_of
 from ._registry import service_of
-from ._schedule import Run, Schedule, log_failed_run, log_mistake
+from ._schedule import (
+    Run, Schedule, log_failed_run, log_mistake, log_return_after_stop,
+)
 from ._service import Service
 
 T = TypeVar("T")
@@ -89,6 +91,8 @@ class _Step:
                 if inspect.isawaitable(result):
                     await result
                 running.check()  # after a loss, it may have stopped early
+                if self._is_stopped():
+                    log_return_after_stop(run)
         schedule.settle(run)
         self._unfinished = None
 

@@ -75,7 +75,10 @@ class ScheduleTest(TestCase):
         self.assertFalse(self.run_.is_done())
 
     def test_exit_waits_for_work_that_finishes(self):
-        self.assertEqual(self.exit_during("time.sleep(0.3)"), "")
+        log = self.exit_during(
+            "threading.main_thread().join(); time.sleep(1)"
+        )
+        self.assertRegex(log, r"^.* so it counts as done; .*\n$")
         self.assertTrue(self.run_.is_done())
         self.assertTrue(self.run_.is_free())
 
