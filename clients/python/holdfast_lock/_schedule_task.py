@@ -9,11 +9,12 @@ from typing import NoReturn, TypeVar, cast
 
 from ._errors import Done
 from ._flows import Flow
-from ._hold import Held, refuse_generator
+from ._hold import Held
 from ._loops import loop_of
 from ._registry import service_of
 from ._schedule import (
-    Run, Schedule, log_failed_run, log_mistake, log_return_after_stop,
+    Run, Schedule, check_work, log_failed_run, log_mistake,
+    log_return_after_stop,
 )
 from ._service import Service
 
@@ -26,9 +27,7 @@ async def run_schedule(
 ) -> NoReturn:
     """Runs `work` for each time of the schedule that `create` returns."""
     try:
-        refuse_generator(work)
-        if not callable(work):
-            raise TypeError(f"work: must be a function, not {work!r}")
+        check_work(job, work)
         schedule = create()
         task = cast(asyncio.Task[object], asyncio.current_task())
         cancellations = task.cancelling()

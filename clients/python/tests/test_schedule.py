@@ -2,6 +2,7 @@
 that all clients share."""
 
 import asyncio
+import functools
 import os
 import socket
 import subprocess
@@ -125,6 +126,29 @@ class ScheduleTest(TestCase):
         with self.assertLogs("holdfast_lock", "ERROR"):
             with self.assertRaisesRegex(Error, "time zone"):
                 self.locks.schedule("report", "@daily", print).wait(60)
+
+    def test_work_that_cannot_take_two_arguments_is_logged_at_the_start(self):
+        def in_thread(work):
+            job = self.locks.schedule("report", "0 0 29 2 * UTC", work)
+            job.stop()
+            self.assertTrue(job.wait(60))
+
+        async def in_task(work):
+            locks = AsyncClient(self.server.url)
+            job = locks.schedule("report", "0 0 29 2 * UTC", work)
+            with self.assertRaises(TimeoutError):
+                await asyncio.wait_for(job, 0.05)
+            await locks.aclose()
+
+        adapted = functools.wraps(lambda: None)(lambda held, time: None)
+        for start in in_thread, lambda work: asyncio.run(in_task(work)):
+            for work in lambda: 0, lambda held: 0, lambda held, time, db: 0:
+                with self.assertLogs("holdfast_lock", "ERROR") as logs:
+                    start(work)
+                self.assertIn("must take two arguments", logs.output[0])
+            for work in adapted, max, lambda *_: 0, lambda a, b, db=None: 0:
+                with self.assertNoLogs("holdfast_lock", "ERROR"):
+                    start(work)
 
     def test_silent_server_delays_only_the_first_of_many_jobs(self):
         self.enterContext(self.assertLogs("holdfast_lock", "WARNING"))
