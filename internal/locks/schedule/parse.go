@@ -88,6 +88,9 @@ func split(text string) (words []string, zone *time.Location, err error) {
 		}
 		words = words[1:]
 	}
+	if len(words) > len(fields) && isField(words[len(fields)]) {
+		return nil, nil, extraFieldError(words, zone)
+	}
 	if len(words) > 0 && strings.HasPrefix(words[0], "@") {
 		expansion, known := shortcuts[strings.ToLower(words[0])]
 		if !known {
@@ -116,9 +119,6 @@ func parseTrailingZone(words []string) (*time.Location, error) {
 	if i := slices.IndexFunc(words, func(word string) bool { return word[0] == '#' }); i >= 0 {
 		return nil, fmt.Errorf("%q starts a comment; remove the comment from the value", words[i])
 	}
-	if isNumericField(words[0]) {
-		return nil, fmt.Errorf("%q is a sixth cron field; seconds and years are not supported", words[0])
-	}
 	zone, err := loadZone(words[0])
 	if err != nil {
 		return nil, err
@@ -127,12 +127,6 @@ func parseTrailingZone(words []string) (*time.Location, error) {
 		return nil, fmt.Errorf("%q follows the time zone; the value %s", words[1], expectedForm)
 	}
 	return zone, nil
-}
-
-// isNumericField reports whether word looks like a cron field without names. An offset such as
-// -0500 does not.
-func isNumericField(word string) bool {
-	return word[0] != '-' && strings.Trim(word, "0123456789*?,-/") == ""
 }
 
 // loadZone returns the zone with the given name. It rejects the names of the machine's own zone,

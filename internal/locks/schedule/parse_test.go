@@ -48,6 +48,12 @@ var mistakes = map[string]string{
 	"0 2 * * * 2026":                    `"2026" is a sixth cron field; seconds and years`,
 	"0 0 2 * * *":                       "seconds",
 	"0 0 2 * * * UTC":                   "seconds",
+	"0 */5 * * * *":                     `is the seconds, use "*/5 * * * *"`,
+	"0 0 9 * * MON-FRI":                 `use "0 9 * * MON-FRI"`,
+	"0 0 9 * * sat,sun Asia/Tokyo":      `use "0 9 * * sat,sun Asia/Tokyo"`,
+	"TZ=Asia/Tokyo 0 0 9 * * ? *":       `use "0 9 * * * Asia/Tokyo"`,
+	"*/10 * * * * * UTC":                `use "* * * * * UTC", which runs at most once a minute`,
+	"0 18 ? * MON-FRI *":                "keep only the minute, hour", // the last field is the year
 	"60 * * * *":                        `the minute "60" is invalid: use *, a number from 0 to 59`,
 	"0 24 * * *":                        `the hour "24"`,
 	"0 0 0 * *":                         `the day of the month "0"`,
