@@ -21,11 +21,26 @@ const rememberedRuns = 64
 // scheduledRun is the response to GET /schedule.
 type scheduledRun struct {
 	Time                  time.Time
+	Zone                  string // empty if the server is older than 1.9
 	Key, Running, Note    string
 	SupersededBy          []string
 	Age, Left, Next, Done time.Duration
 
 	requested, received clock.Instant
+}
+
+// timeInZone returns the scheduled time in the schedule's zone. It keeps the server's offset if this
+// machine does not know the zone, or has other rules for it that would change the time of day.
+func (r scheduledRun) timeInZone() time.Time {
+	zone, err := time.LoadLocation(r.Zone)
+	if err != nil || r.Zone == "" {
+		return r.Time
+	}
+	_, serverOffset := r.Time.Zone()
+	if _, offset := r.Time.In(zone).Zone(); offset != serverOffset {
+		return r.Time
+	}
+	return r.Time.In(zone)
 }
 
 // runTracker decides which runs of a scheduled job this process attempts.

@@ -55,6 +55,22 @@ func TestScheduleRunsInVirtualTime(t *testing.T) {
 	})
 }
 
+func TestScheduledTimeHasTheRulesOfItsZone(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var got string
+		work := func(_ context.Context, _ []holdfast.Token, at time.Time) error {
+			got = at.AddDate(0, 6, 0).Format(time.RFC3339)
+			return nil
+		}
+		err := holdfasttest.Start(t).Client().Schedule(ctx, "report", "@monthly Europe/Berlin", work, client.CatchUp(2*time.Hour))
+		if want := "2000-07-01T00:00:00+02:00"; err != nil || got != want {
+			t.Errorf("six months later: got %q and the error %v, want %s", got, err, want)
+		}
+	})
+}
+
 func TestPanicFailsOnlyOneAttemptOfAScheduledRun(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		attempts := 0

@@ -86,7 +86,7 @@ class _Step:
                 running.check()
                 schedule.settle(run)  # a failure is left to other processes
                 self._unfinished = run
-                result = self._work(running, run.time)
+                result = self._work(running, run.time_in_zone())
                 if inspect.isawaitable(result):
                     await result
                 running.check()  # after a loss, it may have stopped early

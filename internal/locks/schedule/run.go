@@ -16,6 +16,7 @@ const DefaultLateAfter = time.Hour
 // clock does not matter.
 type Run struct {
 	Time    time.Time `json:"time"`
+	Zone    string    `json:"zone"` // JSON keeps only the offset of Time
 	Key     string    `json:"key"`
 	Running string    `json:"running"`
 
@@ -59,6 +60,7 @@ func Resolve(job, expression string, lateAfter time.Duration, now time.Time) (Ru
 	}
 	return Run{
 		Time:         window.At,
+		Zone:         times.Zone.String(),
 		Key:          jobs.ScheduledKey(job, window.At),
 		Running:      RunningKey(job),
 		SupersededBy: []string{jobs.ScheduledKey(job, window.Next) + jobs.DoneSuffix},

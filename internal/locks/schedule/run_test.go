@@ -21,7 +21,7 @@ func TestResolveDescribesTheLatestRun(t *testing.T) {
 	}
 	const hour = 3_600_000
 	want := Run{
-		Time: got.Time, Key: "report/2031-03-07T01:00Z", Running: "report/running", SupersededBy: []string{"report/2031-03-10T01:00Z/done"},
+		Time: got.Time, Zone: "Europe/Berlin", Key: "report/2031-03-07T01:00Z", Running: "report/running", SupersededBy: []string{"report/2031-03-10T01:00Z/done"},
 		Age: hour, Left: 22 * hour, Next: 71*hour + 1, Done: 23 * hour, Note: "next success due by 2031-03-10T01:30:00Z",
 	}
 	if !reflect.DeepEqual(got, want) {
