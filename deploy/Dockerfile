@@ -9,7 +9,7 @@ RUN go mod download
 COPY . .
 # Without this argument, the binary reports the number in the file VERSION, but no commit.
 ARG VERSION=
-RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION -X holdfast/internal/locks/engine.builtAt=$(date +%s)" -o /out/holdfast ./cmd/holdfast \
+RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION -X $(go list -m)/internal/locks/engine.builtAt=$(date +%s)" -o /out/holdfast ./cmd/holdfast \
  && mkdir -p /out/root && mkdir -m 0775 /out/root/data
 RUN mkdir /out/doc && cp LICENSE /out/doc && sh script/notices.sh >/out/doc/THIRD_PARTY_NOTICES
 

@@ -5,6 +5,7 @@ import (
 	"go/token"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,7 +18,13 @@ func TestLayersImportInOneDirection(t *testing.T) {
 	layers := []string{"platform", "wire", "locks", "access", "stores", "http", "redis", "bench", "test"}
 	forbidden := map[string]string{"http": "redis", "redis": "http"} // the front ends do not use each other
 
-	files := 0
+	module := regexp.MustCompile(`(?m)^module (\S+)`).FindStringSubmatch(readFile(t, "../go.mod"))
+	if module == nil {
+		t.Fatal("go.mod has no module line")
+	}
+	prefix := module[1] + "/internal/"
+
+	files, imports := 0, 0
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -44,10 +51,11 @@ func TestLayersImportInOneDirection(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			inside, ours := strings.CutPrefix(imported, "holdfast/internal/")
+			inside, ours := strings.CutPrefix(imported, prefix)
 			if !ours {
 				continue
 			}
+			imports++
 			if inside == "test/netns" && strings.HasPrefix(filepath.ToSlash(path), "bench/etcd/") {
 				continue // this nested module is not part of the binary
 			}
@@ -63,6 +71,9 @@ func TestLayersImportInOneDirection(t *testing.T) {
 	}
 	if files < 100 {
 		t.Errorf("only %d files were found", files)
+	}
+	if imports == 0 {
+		t.Errorf("no import starts with %s, so nothing was checked", prefix)
 	}
 }
 

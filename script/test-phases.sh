@@ -59,7 +59,7 @@ compile() {
 race() {
 	# shellcheck disable=SC2046 # one argument for each package
 	race_test ./internal/stores/raftstore ./internal/test/faults ./internal/stores/redisstore \
-		$(go list ./... | grep -vx holdfast/cmd/holdfast)
+		$(go list ./... | grep -v '/cmd/holdfast$')
 }
 
 # These tests put thousands of locks or clients into one process, which then needs the CPU to

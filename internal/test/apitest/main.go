@@ -1,10 +1,16 @@
 package apitest
 
 import (
+	"reflect"
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"holdfast"
 )
+
+// modulePath is the path in go.mod, which is also the import path of the root package.
+var modulePath = reflect.TypeFor[holdfast.Token]().PkgPath()
 
 // Main is the TestMain for packages whose tests use streams. It runs the tests and exits, with a
 // failure if any goroutines have leaked.
@@ -12,7 +18,7 @@ func Main(m *testing.M) { goleak.VerifyTestMain(main{m}, ignoreBackground) }
 
 // ignoreBackground exempts a client's background releases from the leak check. Even a closed client
 // retries them for up to a minute after its test's server has stopped.
-var ignoreBackground = goleak.IgnoreAnyFunction("holdfast/client/internal/rpc.(*Caller).retryTask")
+var ignoreBackground = goleak.IgnoreAnyFunction(modulePath + "/client/internal/rpc.(*Caller).retryTask")
 
 type main struct{ *testing.M }
 
