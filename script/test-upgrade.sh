@@ -33,10 +33,21 @@ go test -C "$previous" -c -vet=off -o bin/faults.test ./internal/test/faults # c
 go build -o "$work/holdfast" ./cmd/holdfast
 apidiff=$(go tool -C script/tools -n apidiff)
 
+# apidiff identifies a type by its import path, so both releases need the same module path.
+module=$(go list -m)
+previous_api=$previous
+if [ "$(go list -C "$previous" -m)" != "$module" ]; then
+	previous_api=$work/renamed
+	mkdir "$previous_api"
+	git archive "$commit" | tar -x -C "$previous_api"
+	set_address=$PWD/script/set-address.sh
+	(cd "$previous_api" && sh "$set_address" "https://$module")
+fi
+
 status=0
-for package in holdfast holdfast/client holdfast/fence holdfast/holdfasttest; do
+for package in "$module" "$module/client" "$module/fence" "$module/holdfasttest"; do
 	echo "Comparing the API of $package"
-	(cd "$previous" && "$apidiff" -w "$work/api" "$package")
+	(cd "$previous_api" && "$apidiff" -w "$work/api" "$package")
 	changes=$("$apidiff" -incompatible "$work/api" "$package") # succeeds even if it finds changes
 	if [ -n "$changes" ]; then
 		printf 'FAIL: incompatible changes:\n%s\n' "$changes"
