@@ -65,13 +65,4 @@ for platform; do
 done
 rm "$archive"
 SOURCE_DATE_EPOCH=$time sh script/release-clients.sh
-cd dist
-set -- holdfast-*.tar.gz
-for client in holdfast_lock-*.whl holdfast-client-*.tgz; do
-	[ ! -e "$client" ] || set -- "$@" "$client"
-done
-if command -v sha256sum >/dev/null; then
-	sha256sum "$@" >SHA256SUMS
-else
-	shasum -a 256 "$@" >SHA256SUMS
-fi
+sh script/checksums.sh
