@@ -9,16 +9,24 @@ from setuptools import setup
 RELEASE = "1.8.0"
 
 
-def version() -> str:
-    """Returns the release, with the number of commits if Git knows it."""
+def git(*args: str) -> str:
+    """Returns the output of a Git command, or "" if the command fails."""
     try:
-        commits = subprocess.check_output(
-            ["git", "rev-list", "--count", "HEAD"],
-            stderr=subprocess.DEVNULL,
-        )
+        return subprocess.check_output(
+            ["git", *args], stderr=subprocess.DEVNULL, text=True
+        ).strip()
     except (OSError, subprocess.CalledProcessError):
-        return RELEASE  # this copy of the source has no Git history
-    return f"{RELEASE}+{int(commits)}"
+        return ""
+
+
+def version() -> str:
+    """Returns the release, with the number of commits if Git knows it. The
+    tagged release has the plain number, because PyPI rejects a "+"."""
+    tag = f"v{RELEASE}"
+    if git("describe", "--tags", "--dirty", "--match", tag) == tag:
+        return RELEASE
+    commits = git("rev-list", "--count", "HEAD")
+    return f"{RELEASE}+{commits}" if commits else RELEASE
 
 
 # No spelling of the license in pyproject.toml suits both old and new versions
