@@ -34,17 +34,8 @@ func TestCopiesOfTheVersionAgree(t *testing.T) {
 }
 
 func TestSetVersionChangesOnlyTheVersion(t *testing.T) {
-	root := t.TempDir()
 	files := []string{versionFile, openAPIFile, pythonFile, npmFile, npmLockFile, "script/set-version.sh"}
-	for _, name := range files {
-		path := filepath.Join(root, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(readFile(t, "..", name)), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
+	root := copyFiles(t, files)
 	setVersion := func(version string) (string, error) {
 		out, err := exec.Command("sh", filepath.Join(root, "script/set-version.sh"), version).CombinedOutput()
 		return string(out), err
@@ -156,6 +147,22 @@ func versionsIn(t *testing.T, root string) map[string]string {
 		npmLockFile:                    npmLock.Version,
 		npmLockFile + ", root package": npmLock.Packages[""].Version,
 	}
+}
+
+// copyFiles copies files of the repository to a temporary directory, and returns that directory.
+func copyFiles(t *testing.T, files []string) string {
+	t.Helper()
+	root := t.TempDir()
+	for _, name := range files {
+		path := filepath.Join(root, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(readFile(t, "..", name)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return root
 }
 
 func readFile(t *testing.T, root, name string) string {

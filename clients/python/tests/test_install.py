@@ -64,7 +64,37 @@ class InstallTest(TestCase):
         command = ["git", "show", "HEAD:VERSION"]
         release = subprocess.check_output(command, cwd=SOURCE, text=True)
         version = f"{release.strip()}+{count.strip()}"
+        command = ["git", "tag", "--points-at", "HEAD"]
+        tags = subprocess.check_output(command, cwd=SOURCE, text=True)
+        if f"v{release.strip()}" in tags.split():
+            version = release.strip()
         self.assertIn(f"\nVersion: {version}\n", about.read_text())
+
+    def test_only_the_tagged_release_has_a_version_that_pypi_accepts(self):
+        source = self.directory / "source"
+        shutil.copytree(SOURCE, source)
+        release = (REPOSITORY / "VERSION").read_text().strip()
+
+        def git(*arguments):
+            command = ["git", "-c", "user.name=test"]
+            command += ["-c", "user.email=test@example.com", *arguments]
+            subprocess.run(command, cwd=source, check=True)
+
+        def version():
+            command = [sys.executable, "-Wignore", "setup.py", "--version"]
+            output = subprocess.check_output(command, cwd=source, text=True)
+            return output.strip()
+
+        git("init", "-q")
+        git("add", ".")
+        git("commit", "-qm", "release")
+        git("tag", f"v{release}")
+        self.assertEqual(version(), release)
+        (source / "README.md").write_text("changed")
+        self.assertEqual(version(), f"{release}+1")
+        git("commit", "-qam", "later")
+        git("tag", "v0.0.1")
+        self.assertEqual(version(), f"{release}+2")
 
     def test_from_a_wheel(self):
         source = self.directory / "source"
