@@ -4,6 +4,17 @@
 # prefers Debian's Python, because some tests need Debian packages.
 set -eu
 
+# Since version 0.29, Uvicorn raises SIGTERM again after its shutdown, so Python's exit handlers do
+# not run. Debian's older version hides what that does to a scheduled job.
+test_current_uvicorn() {
+	if ! command -v micromamba >/dev/null; then
+		echo "micromamba is missing, so the examples of schedule are not tested with a current Uvicorn"
+		return
+	fi
+	micromamba create --yes --quiet --prefix "$work/current" --override-channels --channel conda-forge --file tests/environment.yml
+	"$work/current/bin/python" -W error::ResourceWarning -m unittest tests.test_scheduler_example
+}
+
 python=/usr/bin/python3
 [ -x $python ] || python=python3
 if ! $python -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
@@ -34,6 +45,9 @@ if [ "${1:-}" != scenarios ]; then
 		$run "tests.$name" >"$work/$name.log" 2>&1 || status=1
 		cat "$work/$name.log"
 		exit $status'
+	if [ -n "${HOLDFAST_TEST_ALL:-}" ] && [ -z "${HOLDFAST_TEST_QUICK:-}" ]; then
+		test_current_uvicorn
+	fi
 	exit
 fi
 
