@@ -1,6 +1,7 @@
 """HOLDFAST_TOKEN_FILE."""
 
 import asyncio
+import base64
 import os
 import subprocess
 import tempfile
@@ -78,6 +79,19 @@ class TokenFileTest(unittest.TestCase):
         shown = self.failure()
         self.assertIn("looks like a secret", shown)
         self.assertNotIn("s3cret", shown)
+
+    def test_encoded_token_instead_of_a_path_is_not_shown(self):
+        encoded = base64.b64encode(b"hf_A" + b"s3cret" * 7).decode()
+        for path in encoded, f"/run/secrets/{encoded}":
+            os.environ["HOLDFAST_TOKEN_FILE"] = path
+            shown = self.failure()
+            self.assertIn("looks like a secret", shown)
+            self.assertNotIn(encoded, shown)
+
+    def test_long_path_is_shown(self):
+        path = "/Users/App/secrets/" + "0123456789abcdef" * 4
+        os.environ["HOLDFAST_TOKEN_FILE"] = path
+        self.assertIn(path, self.failure())
 
     def failure(self):
         """Returns what Python prints when the client cannot be created."""

@@ -12,7 +12,7 @@ export function readTokenFile(path: string): string {
   const invalid = (reason: string): TypeError => new TypeError(`HOLDFAST_TOKEN_FILE: ${path}: ${reason}`);
   const content = readStart(path, maxSize + 1);
   if (content instanceof Error) {
-    if (!secret.test(path)) throw invalid(content.message);
+    if (!containsSecret(path)) throw invalid(content.message);
     throw new TypeError("HOLDFAST_TOKEN_FILE: the value looks like a secret: save it to a file, and set the name of that file");
   }
   if (content.length > maxSize) throw invalid(`the file is larger than ${maxSize / 1024} KiB; it must contain only the access token`);
@@ -22,6 +22,16 @@ export function readTokenFile(path: string): string {
     throw invalid("the file must contain only the access token, without a name, comment or second line");
   }
   return token;
+}
+
+/** Reports whether `path` contains a token or key, plain or in base64. */
+function containsSecret(path: string): boolean {
+  if (secret.test(path)) return true;
+  // Unlike a long path or a hash, base64 has many letters of both cases.
+  return (path.match(/[A-Za-z0-9+/]{60,}/g) ?? []).some((run) => {
+    const count = (letters: RegExp): number => run.match(letters)?.length ?? 0;
+    return count(/[A-Z]/g) > run.length / 4 && count(/[a-z]/g) > run.length / 10;
+  });
 }
 
 /** Returns the first `limit` bytes of a file, which may be a pipe or a device, or the reason why it cannot be read. */

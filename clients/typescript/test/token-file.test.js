@@ -77,6 +77,18 @@ suite("token file", { timeout: 120_000 }, () => {
     assertFails("looks like a secret");
   });
 
+  test("an error hides an encoded token, but not a long path", (t) => {
+    setTokenFile(t);
+    const encoded = Buffer.from(`hf_A${"s3cret".repeat(7)}`).toString("base64");
+    for (const path of [encoded, `/run/secrets/${encoded}`]) {
+      process.env.HOLDFAST_TOKEN_FILE = path;
+      assertFails("looks like a secret");
+      assert.throws(() => Holdfast.fromEnv(), (error) => !inspect(error).includes(encoded));
+    }
+    process.env.HOLDFAST_TOKEN_FILE = `/Users/App/secrets/${"0123456789abcdef".repeat(4)}`;
+    assertFails(process.env.HOLDFAST_TOKEN_FILE, "no such file");
+  });
+
   test("is ignored if Deno denies access to the variable, or would ask for it", async (t) => {
     setTokenFile(t);
     globalThis.Deno = { permissions: { querySync: () => ({ state: "prompt" }) } };
