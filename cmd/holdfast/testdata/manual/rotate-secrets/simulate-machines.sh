@@ -1,0 +1,76 @@
+# Later scripts use the variables.
+# shellcheck shell=bash disable=SC2034
+# Set up what the guides leave behind: a cluster, or a single server if $machines is 1. Each machine
+# has its own loopback address, and a directory that stands in for /. No variable is exported,
+# because the reader starts with a new shell.
+unset HOLDFAST_SERVER
+machines=${machines:-3}
+peer=127.0.0.1:7000
+apis='' peers='' token=''
+
+# on_loopback runs a program with the test's addresses in place of the page's.
+on_loopback() {
+	local i
+	for i in 1 2 3; do set -- "${@//n$i.locks.internal/127.0.0.$i}"; done
+	set -- "${@//:3000\//:$PORT/}"
+	set -- "${@/%:3000/:$PORT}"
+	command "${@/%:7000/:${peer#*:}}"
+}
+holdfast() { on_loopback holdfast "$@"; }
+curl() { on_loopback curl "$@"; }
+ssh() {
+	local machine=${1#root@}
+	(cd "${machine%%.*}" && on_loopback "${@:2}")
+}
+scp() {
+	set -- "${@#root@}"
+	cp "${@/.locks.internal://}"
+}
+
+# until_all ADDRESSES COMMAND waits until the command succeeds with each address as $at.
+until_all() { for at in $1; do until eval "$2" 2>&1; do sleep 0.2; done; done; }
+
+# with_token NAME ARGUMENTS runs holdfast with the named access token against the server $at.
+with_token() { HOLDFAST_TOKEN_FILE=$1.token holdfast "${@:2}" --patience 30s --ca api/ca.pem --server "https://$at"; }
+
+(
+	umask 077
+	for ca in api peers clients; do holdfast cert ca --dir "$ca"; done
+	holdfast cert server --dir api server 127.0.0.{1,2,3}
+	holdfast cert peer --dir peers peer 127.0.0.{1,2,3}
+	holdfast cert client --dir clients billing
+	holdfast token new --auth-file auth.json --grant '=list,admin' ops >ops.token
+	holdfast token new --auth-file auth.json --grant invoice/=lock,check --uid billing- billing >billing.token
+	holdfast token new --auth-file auth.json --grant invoice/=lock --uid billing- --certificate billing billing-cert
+)
+
+for i in $(seq "$machines"); do
+	etc=n$i/etc/holdfast
+	mkdir -p "$etc"
+	cp auth.json api/server*.pem "$etc"
+	cp clients/ca.pem "$etc/client-ca.pem"
+	flags=(-H "127.0.0.$i" --data-dir "n$i/data" --auth-file "$etc/auth.json" --tls-cert "$etc/server.pem"
+		--tls-key "$etc/server-key.pem" --tls-client-ca "$etc/client-ca.pem" --tls-client-auth optional)
+	apis+=" 127.0.0.$i:$PORT"
+	if ((machines > 1)); then
+		cp api/ca.pem peers/peer*.pem "$etc"
+		cp peers/ca.pem "$etc/peer-ca.pem"
+		flags+=(--node-id "n$i" --peer-addr "127.0.0.$i:${peer#*:}" --peer-cert "$etc/peer.pem"
+			--peer-key "$etc/peer-key.pem" --peer-ca "$etc/peer-ca.pem")
+		peers+=" 127.0.0.$i:${peer#*:}"
+	fi
+	if ((i > 1)); then
+		flags+=(--join https://127.0.0.1:3000 --join-ca "$etc/ca.pem")
+		token=$(cat ops.token)
+	fi
+	(JOIN_TOKEN=$token exec holdfast serve "${flags[@]}") >"n$i.log" 2>&1 &
+	servers="$servers $!"
+	until grep -s '"msg":"ready"' "n$i.log"; do
+		kill -0 $! || { cat "n$i.log" >&2 && break; }
+		sleep 0.1
+	done
+done
+((machines > 1)) || rm -r auth.json peers
+
+# This lock must survive every procedure.
+at=127.0.0.1:3000 with_token billing lock --uid billing-1 --exp 1h invoice/2031
