@@ -17,6 +17,7 @@ type page struct {
 // block is a code block, or the commands in a comment.
 type block struct {
 	line     int    // of its beginning, from 1
+	section  int    // the number of headings before it
 	info     string // the language after the fence: go, ts, text, or empty
 	text     []string
 	hidden   bool   // it is a comment with commands
@@ -53,7 +54,9 @@ func parsePage(text string) (*page, error) {
 	p := &page{}
 	lines := strings.Split(text, "\n")
 	var about block // the instructions for the next block
+	section := 0
 	add := func(b *block) {
+		b.section = section
 		b.terminal, b.file, b.shorter = about.terminal, about.file, about.shorter
 		about = block{}
 		p.blocks = append(p.blocks, b)
@@ -76,14 +79,14 @@ func parsePage(text string) (*page, error) {
 			}
 			switch said[1] {
 			case "run":
-				p.blocks = append(p.blocks, &block{line: begin + 1, hidden: true, text: strings.Split(said[2], "\n")})
+				p.blocks = append(p.blocks, &block{line: begin + 1, section: section, hidden: true, text: strings.Split(said[2], "\n")})
 			case "script":
 				commands, err := os.ReadFile(filepath.Join(scriptDir, said[2]))
 				if err != nil {
 					return nil, fmt.Errorf("%d: %w", begin+1, err)
 				}
 				text := strings.Split(strings.TrimSpace(string(commands)), "\n")
-				p.blocks = append(p.blocks, &block{line: begin + 1, hidden: true, script: said[2], text: text})
+				p.blocks = append(p.blocks, &block{line: begin + 1, section: section, hidden: true, script: said[2], text: text})
 			case "in another terminal":
 				about = block{line: begin + 1, terminal: true}
 			case "file":
@@ -109,6 +112,8 @@ func parsePage(text string) (*page, error) {
 			add(b)
 		case strings.TrimSpace(line) != "" && about.line != 0:
 			return nil, fmt.Errorf("%d: no block follows this comment", about.line)
+		case strings.HasPrefix(line, "#"):
+			section++
 		}
 	}
 	if about.line != 0 {

@@ -36,7 +36,9 @@ var typescriptPages = []string{"docs/database-writes.md", "docs/jobs-in-applicat
 
 // programs lists the optional programs that pages run, with their Debian packages. Node.js is
 // checked separately.
-var programs = []struct{ command, debian string }{{"curl", "curl"}, {"python3", "python3"}, {"redis-cli", "redis-server"}}
+var programs = []struct{ command, debian string }{
+	{"curl", "curl"}, {"openssl", "openssl"}, {"python3", "python3"}, {"redis-cli", "redis-server"},
+}
 
 // TestDocumentedCommands runs the commands of the documentation with the program, and compares their output.
 // Each page has its own shell in a new directory.
@@ -65,40 +67,47 @@ func testPages(t *testing.T, selected func(name string) bool) {
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var shell *shell
-			for _, program := range programs {
-				if p.runs(program.command) {
-					needs.Program(t, program.debian, program.command)
-				}
-			}
-			for _, b := range p.blocks {
-				if fault := b.fault(); fault != "" {
-					t.Errorf("%s:%d: %s", p.path, b.line, fault)
-				}
-				if b.info == "ts" && !slices.Contains(typescriptPages, name) {
-					t.Errorf("%s:%d: only the TypeScript in %v is run", p.path, b.line, typescriptPages)
-				}
-				if b.file == "" && !b.hidden && !b.isSession() && !b.isStream() {
-					continue
-				}
-				if shell == nil {
-					shell = newShell(t, p.path)
-				}
-				switch {
-				case b.file != "":
-					shell.writeFile(b)
-				case b.isStream():
-					shell.runStream(b)
-				default:
-					for _, s := range b.steps() {
-						shell.runStep(s)
-					}
-				}
-			}
-			if shell != nil {
-				shell.end()
-			}
+			testPage(t, name, p)
 		})
+	}
+}
+
+// testPage runs the commands of p, whose path in the repository is name.
+func testPage(t *testing.T, name string, p *page) {
+	var shell *shell
+	for _, program := range programs {
+		if p.runs(program.command) {
+			needs.Program(t, program.debian, program.command)
+		}
+	}
+	for _, b := range p.blocks {
+		if fault := b.fault(); fault != "" {
+			t.Errorf("%s:%d: %s", p.path, b.line, fault)
+		}
+		if b.info == "ts" && !slices.Contains(typescriptPages, name) {
+			t.Errorf("%s:%d: only the TypeScript in %v is run", p.path, b.line, typescriptPages)
+		}
+		if b.file == "" && !b.hidden && !b.isSession() && !b.isStream() {
+			continue
+		}
+		if shell == nil {
+			shell = newShell(t, p.path)
+		}
+		shell.enterSection(b)
+		switch {
+		case b.file != "":
+			shell.writeFile(b)
+		case b.isStream():
+			shell.runStream(b)
+		default:
+			for _, s := range b.steps() {
+				shell.runStep(s)
+			}
+		}
+		shell.checkSecretFiles(b.line)
+	}
+	if shell != nil {
+		shell.end()
 	}
 }
 
@@ -107,6 +116,9 @@ type shell struct {
 	t       *testing.T
 	path    string
 	dir     string
+	home    string
+	started time.Time
+	section int // of the latest block
 	stdin   io.Writer
 	answers answers
 	ports   map[string]string // by the port on the page
@@ -128,15 +140,15 @@ type terminal struct {
 func newShell(t *testing.T, path string) *shell {
 	t.Helper()
 	s := &shell{t: t, path: path, dir: t.TempDir(), answers: answers{versions: map[string]string{}}, ports: map[string]string{}}
-	home := t.TempDir()
-	if err := os.WriteFile(filepath.Join(home, ".curlrc"), []byte("silent\nshow-error\n"), 0o600); err != nil {
+	s.home, s.started, s.section = t.TempDir(), time.Now(), -1
+	if err := os.WriteFile(filepath.Join(s.home, ".curlrc"), []byte("silent\nshow-error\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	ours, theirs := openTerminal(t)
 	cmd := exec.Command("bash", "--norc", "--noprofile")
 	cmd.Dir = s.dir
 	cmd.Env = []string{
-		"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TERM=dumb", "LC_ALL=C.UTF-8",
+		"PATH=" + os.Getenv("PATH"), "HOME=" + s.home, "TERM=dumb", "LC_ALL=C.UTF-8",
 		"PORT=" + s.port("3000"), "HOLDFAST_SERVER=http://localhost:" + s.port("3000"),
 	}
 	cmd.Env = append(cmd.Env, goEnvironment()...)
@@ -263,11 +275,20 @@ func (s *shell) withFreePorts(text string) string {
 	})
 }
 
+// enterSection sets the usual umask if b is the first block of the page or of a section. A reader
+// who follows a link to a section has not run the umask command of an earlier one.
+func (s *shell) enterSection(b *block) {
+	if b.section != s.section {
+		s.section = b.section
+		s.run(b.line, "umask 022")
+	}
+}
+
 // writeFile writes a block with the content of a file.
 func (s *shell) writeFile(b *block) {
 	s.t.Helper()
 	text := s.withFreePorts(strings.Join(b.text, "\n")) + "\n"
-	if err := os.WriteFile(filepath.Join(s.dir, b.file), []byte(text), 0o700); err != nil {
+	if err := os.WriteFile(filepath.Join(s.dir, b.file), []byte(text), 0o644); err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -5,6 +5,7 @@
 kill $servers 2>&1
 wait $servers 2>&1
 servers=
+umask 077 # as in the setup guide
 holdfast cert ca --dir api
 holdfast cert server --dir api server 127.0.0.1 127.0.0.2 127.0.0.3
 holdfast cert ca --dir peers
@@ -18,6 +19,7 @@ export HOLDFAST_CA HOLDFAST_TOKEN
 # start_service NODE starts a node from its settings file, with loopback addresses for the host names.
 peer=127.0.0.1:7000
 start_service() {
+	install -m 600 /dev/null "$1/.env" # stands in for the environment that systemd passes
 	sed -E "s|/etc|$PWD/$1/etc|; s|n(.)\.locks\.internal|127.0.0.\1|g; s|:3000|:$PORT|g; s|:7000|:${peer#*:}|
 		s|0\.0\.0\.0|127.0.0.${1#n}|" "$1/etc/holdfast.env" >"$1/.env"
 	(cd "$1" && exec holdfast serve) >"$1.log" 2>&1 &
@@ -45,5 +47,6 @@ until holdfast cluster 2>&1 | grep -c follower | grep 2; do sleep 0.1; done
 kill -9 $!
 wait $! 2>&1
 servers=${servers% *}
+umask 022
 rm -r n2 && mkdir -p n2/etc
 until holdfast cluster 2>&1 | grep -E '^n[13]\s+leader'; do sleep 0.1; done

@@ -12,6 +12,7 @@ restart_node() {
 	if [ -n "${pids[i]}" ]; then
 		kill "${pids[i]}" && wait "${pids[i]}" || return
 	fi
+	install -m 600 /dev/null "n$1/.env" # as the package creates the settings file
 	sed "s|/etc|$PWD/etc|; s|^HOST=.*|HOST=127.0.0.$1|; s|^PEER_LISTEN|#&|; s|^NODE_ID=.*|NODE_ID=n$1|
 		s|^PEER_ADDR=.*|PEER_ADDR=${peers[i]}|; s|hf_…|$(cat node.token)|
 		s|n1.locks.internal:3000|${apis[0]}|; s|n2.locks.internal:3000|${apis[1]}|; s|n3.locks.internal:3000|${apis[2]}|" \
@@ -28,7 +29,7 @@ holdfast cert ca --dir api
 holdfast cert server --dir api server 127.0.0.1 127.0.0.2 127.0.0.3
 holdfast cert ca --dir peers
 holdfast cert peer --dir peers peer 127.0.0.1 127.0.0.2 127.0.0.3
-grep -o 'holdfast token new .*>.*' "$SOURCE/docs/high-availability.md" | sh
+grep -oE 'umask 077$|holdfast token new .*>.*' "$SOURCE/docs/high-availability.md" | sh
 cp auth.json api/ca.pem api/server*.pem peers/peer*.pem etc/holdfast
 cp peers/ca.pem etc/holdfast/peer-ca.pem
 export HOLDFAST_CA=api/ca.pem HOLDFAST_TOKEN=$(cat jobs.token)

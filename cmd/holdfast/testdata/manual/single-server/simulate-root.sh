@@ -3,7 +3,7 @@ mkdir -p etc
 sudo() {
 	set -- "${@//\/etc/$PWD/etc}"
 	if [ "$2 $3" = "token new" ]; then
-		"$@" | tee "${!#}.token" # the reader copies each token
+		"$@" | (umask 077 && tee "${!#}.token") # the reader copies each token
 	else
 		"$@"
 	fi
