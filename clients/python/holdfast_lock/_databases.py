@@ -1,13 +1,14 @@
 """Database-specific parts of `fence`, for SQLite and PostgreSQL."""
 
 import contextlib
+import logging
 import re
-import selectors
 from typing import Any
 
 from ._errors import Error
 from ._types import Token, milliseconds
 
+_log = logging.getLogger("holdfast_lock")
 
 # Matches the SQLSTATEs that prove that PostgreSQL did not commit. Other
 # errors, such as a server shutdown, can be reported even after a successful
@@ -17,8 +18,8 @@ _COMMIT_REJECTED = re.compile("(?!08|40003)([0-4].|55|P0)...$|57014$")
 
 class OutcomeUnknown(Error):
     """The transaction may or may not have been committed. Either the
-    connection was lost during the commit, or the block committed or rolled
-    back by itself."""
+    connection was lost during the commit, or the block committed, rolled back
+    or closed the connection by itself."""
 
     code = "outcome_unknown"
 
@@ -45,6 +46,13 @@ class Database:
 
     def __init__(self, db: Any) -> None:
         self.db = db
+        self.must_restore = False  # whether `restore` has anything to do
+
+    @property
+    def closed(self) -> bool:
+        """Whether the program has closed the connection, possibly after a
+        commit. A lost connection does not count as closed."""
+        raise NotImplementedError
 
     @property
     def busy(self) -> bool:
@@ -66,7 +74,8 @@ class Database:
             return bool(cursor.rowcount == 1)
 
     def before_commit(self) -> None:
-        """Raises an error if a commit would write nothing."""
+        """Raises an error if a commit would write nothing, or would store
+        writes from outside the transaction that `begin` started."""
         raise NotImplementedError
 
     def is_commit_rejected(self, error: BaseException) -> bool:
@@ -89,20 +98,25 @@ class Database:
                 "autocommit to False"
             )
 
-    def _require_transaction(self) -> None:
-        if not self.busy:
-            raise ended()
-
 
 def ended() -> OutcomeUnknown:
     return OutcomeUnknown(
         "the transaction ended inside the block, so later statements were "
-        "not protected: leave the commit to fence.transaction"
+        "not protected: do not commit, roll back or close the connection "
+        "inside fence.transaction"
     )
 
 
 class SQLite(Database):
     _placeholder = "?"
+
+    @property
+    def closed(self) -> bool:
+        try:
+            self.db.cursor().close()
+        except self.db.ProgrammingError:
+            return True
+        return False
 
     @property
     def busy(self) -> bool:
@@ -115,9 +129,17 @@ class SQLite(Database):
         # SQLAlchemy may already have started the transaction.
         if not self.busy:
             self.db.execute("BEGIN IMMEDIATE")
+        self._execute("SAVEPOINT holdfast")
 
     def before_commit(self) -> None:
-        self._require_transaction()
+        """Checks that the savepoint still exists. If the block has ended the
+        transaction, its next write starts one without the savepoint."""
+        try:
+            self._execute("RELEASE SAVEPOINT holdfast")
+        except self.db.OperationalError as error:
+            if "no such savepoint" in str(error):
+                raise ended() from error
+            raise
 
     def is_commit_rejected(self, error: BaseException) -> bool:
         return type(error).__module__ == "sqlite3"
@@ -131,31 +153,42 @@ class Postgres(Database):
     _IDLE, _FAILED = 0, 3
 
     @property
+    def closed(self) -> bool:
+        # For a lost connection, psycopg2 sets `closed` to 2, and psycopg 3
+        # sets `broken`.
+        return self.db.closed == 1 and not getattr(self.db, "broken", False)
+
+    @property
     def busy(self) -> bool:
         return bool(self.db.info.transaction_status != self._IDLE)
 
     def begin(self, idle: float) -> None:
         """Sets an idle timeout, so that an owner that is paused inside its
-        transaction cannot block the next owner."""
+        transaction cannot block the next owner. Also marks the transaction
+        for `before_commit`. Both settings end with the transaction."""
         self._reject_autocommit(self.db.autocommit)
         limit = "idle_in_transaction_session_timeout"
-        self._execute(f"SET LOCAL {limit} = {milliseconds(idle)}")
+        self._execute(
+            f"SELECT set_config('{limit}', '{milliseconds(idle)}', true), "
+            "set_config('holdfast.fenced', 'on', true) AS fenced"
+        )
 
     def before_commit(self) -> None:
-        if self._has_unread_data():
-            try:
-                self._execute("SELECT 1")
-            except Exception as error:
-                raise RolledBack(
-                    f"the database has ended the transaction: {error}"
-                ) from error
         if self.db.info.transaction_status == self._FAILED:
             raise RolledBack(
                 "a statement failed, so PostgreSQL rolls back the whole "
                 "transaction: do not catch the exception inside the block, "
                 "or wrap the statement in a SAVEPOINT"
             )
-        self._require_transaction()
+        if not self.busy:
+            raise ended()
+        if self._is_true("current_setting('holdfast.fenced', true) = 'on'"):
+            return
+        # The block ended the fenced transaction, and a later statement started
+        # this one. That can be correct if the block has only read since.
+        if self._is_true("txid_current_if_assigned() IS NOT NULL"):
+            raise ended()
+        _log.warning("%s", ended())
 
     def is_commit_rejected(self, error: BaseException) -> bool:
         code = getattr(error, "sqlstate", None) or getattr(
@@ -163,9 +196,13 @@ class Postgres(Database):
         )
         return isinstance(code, str) and bool(_COMMIT_REJECTED.match(code))
 
-    def _has_unread_data(self) -> bool:
-        """Returns whether the server has sent an unsolicited message, such as
-        its reason for closing the connection."""
-        with selectors.DefaultSelector() as selector:
-            selector.register(self.db.fileno(), selectors.EVENT_READ)
-            return bool(selector.select(0))
+    def _is_true(self, condition: str) -> bool:
+        """Evaluates an SQL condition, or raises RolledBack."""
+        try:
+            with contextlib.closing(self.db.cursor()) as cursor:
+                cursor.execute(f"SELECT 1 AS found WHERE {condition}")
+                return bool(cursor.rowcount == 1)
+        except self.db.Error as error:
+            raise RolledBack(
+                f"the database has ended the transaction: {error}"
+            ) from error

@@ -24,6 +24,11 @@ class MySQL(Database):
     """MySQL or MariaDB with PyMySQL or mysqlclient."""
 
     @property
+    def closed(self) -> bool:
+        # Unlike mysqlclient, PyMySQL clears `open` for a lost connection too.
+        return bool(getattr(self.db, "_closed", not self.db.open))
+
+    @property
     def busy(self) -> bool:
         try:
             # MySQL rejects this statement inside a transaction, which reveals
@@ -42,6 +47,7 @@ class MySQL(Database):
         the timeout for the whole session, and `restore` resets it.
         """
         self._reject_autocommit(bool(self.db.get_autocommit()))
+        self.must_restore = True
         self._execute(
             "SET @holdfast_wait = @@SESSION.wait_timeout, "
             f"SESSION wait_timeout = {math.ceil(idle)}"
@@ -70,7 +76,9 @@ class MySQL(Database):
             ) from error
 
     def restore(self) -> None:
-        self._execute("SET SESSION wait_timeout = @holdfast_wait")
+        if self.must_restore:
+            self._execute("SET SESSION wait_timeout = @holdfast_wait")
+            self.must_restore = False
 
     def is_commit_rejected(self, error: BaseException) -> bool:
         code = _code(error)

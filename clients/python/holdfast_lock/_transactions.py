@@ -1,11 +1,19 @@
 """Adapters for the transactions of DB-API drivers, SQLAlchemy and Django."""
 
 import contextlib
+import importlib
 import inspect
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
-from ._databases import Database, OutcomeUnknown, Postgres, SQLite
+from ._databases import (
+    Database,
+    OutcomeUnknown,
+    Postgres,
+    RolledBack,
+    SQLite,
+    ended,
+)
 from ._mysql import MySQL
 
 _DRIVERS = {
@@ -37,6 +45,8 @@ class Transaction:
         """Raises RuntimeError if the connection is already in a
         transaction."""
         self.db = db
+        # Closing this stack removes the hooks that `begin` adds to an ORM.
+        self._hooks = contextlib.ExitStack()
         self.database = self._find()
 
     def _find(self) -> Database:
@@ -55,6 +65,9 @@ class Transaction:
     def commit(self) -> None:
         """Commits. Raises OutcomeUnknown if the commit fails in a way that
         does not prove a rollback."""
+        self._hooks.close()
+        if not self._owns_connection() or self.database.closed:
+            raise ended()
         self.database.before_commit()
         self.database.restore()
         try:
@@ -75,12 +88,23 @@ class Transaction:
     def roll_back(self) -> None:
         """Rolls back, ignoring errors because the connection may be closed."""
         with contextlib.suppress(Exception):
-            self.database.restore()
+            self._hooks.close()
+        self._try_restore()
         with contextlib.suppress(Exception):
             self._roll_back()
 
     def _roll_back(self) -> None:
         self.db.rollback()
+
+    def _try_restore(self) -> None:
+        with contextlib.suppress(Exception):
+            if self._owns_connection():
+                self.database.restore()
+
+    def _owns_connection(self) -> bool:
+        """Returns whether `database` may still be used. If the block has
+        returned the connection to a pool, another thread may have taken it."""
+        return True
 
 
 class SQLAlchemy(Transaction):
@@ -88,54 +112,131 @@ class SQLAlchemy(Transaction):
 
     def _find(self) -> Database:
         _reject_busy(self.db.in_transaction())
+        self._is_session = hasattr(self.db, "flush")
         self._transaction = self.db.begin()
         try:
-            is_session = hasattr(self.db, "flush")
-            connection = self.db.connection() if is_session else self.db
-            return database_of(connection.connection.driver_connection)
+            self._connection = (
+                self.db.connection() if self._is_session else self.db
+            )
+            return database_of(self._connection.connection.driver_connection)
         except BaseException:
             self._roll_back()
             raise
+
+    def begin(self, idle: float) -> None:
+        super().begin(idle)
+        if self.database.must_restore:
+            self._restore_before("commit")
+            self._restore_before("rollback")
+
+    def _restore_before(self, name: str) -> None:
+        """Restores the connection's settings at the event `name`. If the block
+        ends the transaction, that is the last chance before the connection
+        returns to its pool."""
+
+        def restore(connection: Any) -> None:
+            self._try_restore()
+
+        event = importlib.import_module("sqlalchemy.event")
+        event.listen(self._connection, name, restore)
+        self._hooks.callback(event.remove, self._connection, name, restore)
 
     def work(self) -> Any:
         return self.db
 
     def commit(self) -> None:
-        if hasattr(self.db, "flush"):
+        if not self._transaction.is_active:
+            raise ended()
+        if self._connection.invalidated:
+            raise RolledBack("the connection was lost inside the block")
+        if self._is_session:
             self.db.flush()
+            # The session's commit would release the savepoints that the block
+            # left open, but `before_commit` may have removed them by then.
+            while self.db.in_nested_transaction():
+                self.db.get_nested_transaction().commit()
         super().commit()
 
     def _commit(self) -> None:
         self._transaction.commit()
 
     def _roll_back(self) -> None:
-        self._transaction.rollback()
+        _roll_back_current(self.db)
+
+    def _owns_connection(self) -> bool:
+        return not (self._connection.closed or self._connection.invalidated)
+
+
+def _roll_back_current(db: Any) -> None:
+    """Rolls back the outermost transaction of a SQLAlchemy Connection or
+    Session. If the block ended the fenced transaction and then continued, that
+    is a new transaction."""
+    transaction = db.get_transaction()
+    if transaction is not None:
+        transaction.rollback()
 
 
 class Django(Transaction):
-    """A transaction on a Django connection, which is in autocommit mode
-    between transactions."""
+    """A transaction on a Django connection, which is usually in autocommit
+    mode between transactions."""
 
     def _find(self) -> Database:
         self.db.ensure_connection()
-        _reject_busy(self.db.in_atomic_block)
+        if self.db.in_atomic_block:
+            raise RuntimeError(
+                "the connection is in a transaction, which may have read "
+                "stale data: call fence.transaction outside atomic(). With "
+                "ATOMIC_REQUESTS, apply non_atomic_requests to the view, or "
+                "to the dispatch method of a class-based view. In tests, use "
+                "TransactionTestCase instead of TestCase"
+            )
+        self._autocommit = self.db.get_autocommit()
         return database_of(self.db.connection)
 
     def begin(self, idle: float) -> None:
         self.db.set_autocommit(False)
         super().begin(idle)
+        self.db.execute_wrappers.insert(0, self._execute)
+        self._hooks.callback(self.db.execute_wrappers.remove, self._execute)
+
+    def _execute(self, execute: Callable[..., Any], *arguments: Any) -> Any:
+        """Runs one of the block's statements, unless the block has closed the
+        connection. Django then reconnects in autocommit mode, and would store
+        the rest of the block's writes."""
+        if self.db.autocommit or not self._owns_connection():
+            raise ended()
+        return execute(*arguments)
 
     def commit(self) -> None:
+        if self._owns_connection() and self.db.needs_rollback:
+            raise RolledBack(
+                "a statement failed, so Django requires a rollback: do not "
+                "catch the exception inside the block, or wrap the statement "
+                "in atomic()"
+            )
         super().commit()
         self.db.set_autocommit(True)  # also runs the on_commit callbacks
+        if not self._autocommit:
+            self.db.set_autocommit(False)
 
     def _roll_back(self) -> None:
+        if not self._owns_connection():
+            self._disconnect()
+            return
         try:
             super()._roll_back()
+            self.db.set_autocommit(self._autocommit)
         except Exception:
-            self.db.close()  # as atomic does, so that Django reconnects
-            raise
-        self.db.set_autocommit(True)
+            self._disconnect()
+
+    def _disconnect(self) -> None:
+        """Makes Django reconnect for its next statement."""
+        # An inner atomic block leaves this flag set if its connection closes.
+        self.db.in_atomic_block = False
+        self.db.close()
+
+    def _owns_connection(self) -> bool:
+        return self.db.connection is self.database.db
 
 
 @contextlib.contextmanager
@@ -144,8 +245,16 @@ def opened(db: Any) -> Iterator[Transaction]:
     opens a connection first."""
     _reject_async(db)
     if hasattr(db, "session_factory"):
-        db = db()  # this thread's session from a scoped_session
-    if hasattr(db, "dialect") and not hasattr(db, "in_transaction"):
+        session = db()  # this thread's session from a scoped_session
+        try:
+            yield SQLAlchemy(session)
+        except BaseException:
+            # After `remove()`, the block's writes go to a new session.
+            with contextlib.suppress(Exception):
+                if db.registry.has() and db() is not session:
+                    _roll_back_current(db())
+            raise
+    elif hasattr(db, "dialect") and not hasattr(db, "in_transaction"):
         with db.connect() as connection:
             yield SQLAlchemy(connection)
     elif callable(getattr(db, "in_transaction", None)):
@@ -157,11 +266,16 @@ def opened(db: Any) -> Iterator[Transaction]:
 
 
 def _reject_async(db: Any) -> None:
-    commit = getattr(db, "commit", None)
-    if inspect.iscoroutinefunction(commit) or hasattr(db, "run_sync"):
+    methods = (getattr(db, name, None) for name in ("commit", "close"))
+    if (
+        any(inspect.iscoroutinefunction(method) for method in methods)
+        or hasattr(db, "run_sync")
+        or hasattr(db, "sync_engine")
+    ):
         raise TypeError(
-            f"{db!r} is asynchronous: use a synchronous connection in "
-            "asyncio.to_thread"
+            f"{db!r} is asynchronous: check the fencing tokens with SQL (see "
+            "docs/database-writes.md#asyncsession), or use a synchronous "
+            "connection in asyncio.to_thread"
         )
 
 

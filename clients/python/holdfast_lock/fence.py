@@ -67,6 +67,8 @@ def transaction(
 ) -> Iterator[Any]:
     """Runs a block in a fenced transaction, or raises Stale if a later owner
     has already run one. Read the data that you change inside the block.
+    The block must not commit, roll back or close `db`. To roll back, raise an
+    exception.
 
     `db` is a sqlite3, psycopg2, psycopg, PyMySQL, mysqlclient or Django
     connection, in which case the block receives a cursor. It can also be a

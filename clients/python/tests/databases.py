@@ -5,10 +5,13 @@ import os
 import pwd
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
+
+from .harness import eventually
 
 
 def _somebody_else():
@@ -111,3 +114,31 @@ class MariaDB:
         self.process.kill()
         self.process.wait()
         shutil.rmtree(self.directory)
+
+
+@functools.cache
+def postgres():
+    """Returns the PostgreSQL server that a module's tests share."""
+    server = Postgres()
+    unittest.addModuleCleanup(server.remove)
+    unittest.addModuleCleanup(postgres.cache_clear)
+    return server
+
+
+@functools.cache
+def mariadb():
+    """Returns the MariaDB server that a module's tests share."""
+    server = MariaDB()
+    unittest.addModuleCleanup(server.remove)
+    unittest.addModuleCleanup(mariadb.cache_clear)
+
+    def answers():
+        try:
+            with socket.socket(socket.AF_UNIX) as sock:
+                sock.connect(server.socket)
+                return sock.recv(1)  # it greets first
+        except OSError:
+            return False
+
+    eventually(answers, 60)
+    return server

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import functools
 import itertools
 import os
 import signal
@@ -17,7 +16,7 @@ from pathlib import Path
 
 from holdfast_lock import Key, Lost, Token, fence
 
-from .databases import MariaDB, Postgres
+from .databases import mariadb, postgres
 from .harness import SOURCE, TestCase, eventually, needs
 
 with contextlib.suppress(ImportError):  # see needs
@@ -33,30 +32,6 @@ with contextlib.suppress(ImportError):
     import sqlalchemy.orm
 
 TABLE = "CREATE TABLE entry (id int PRIMARY KEY, amount int NOT NULL)"
-
-
-@functools.cache
-def postgres():
-    server = Postgres()
-    unittest.addModuleCleanup(server.remove)
-    return server
-
-
-@functools.cache
-def mariadb():
-    server = MariaDB()
-    unittest.addModuleCleanup(server.remove)
-
-    def answers():
-        try:
-            with socket.socket(socket.AF_UNIX) as sock:
-                sock.connect(server.socket)
-                return sock.recv(1)  # it greets first
-        except OSError:
-            return False
-
-    eventually(answers, 60)
-    return server
 
 
 def token(version, key="account/1"):
@@ -514,6 +489,15 @@ class SQLAlchemyTest(unittest.TestCase):
         session.close()
         scoped.remove()
         connection.close()
+
+    def test_error_for_asynchronous_objects_names_the_guide(self):
+        from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session
+
+        scoped = async_scoped_session(AsyncSession, threading.get_ident)
+        for db in AsyncSession(), scoped:
+            with self.assertRaisesRegex(TypeError, "writes.md#asyncsession"):
+                with fence.transaction(db, token(1)):
+                    self.fail("nothing is checked")
 
     def test_failed_statement_and_autocommit(self):
         self.on_each(self.fail_on_postgres)
