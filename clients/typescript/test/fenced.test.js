@@ -150,7 +150,7 @@ suite("fenced on PostgreSQL", { timeout: 120_000, skip }, () => {
       ]) {
         const { outcomes, warnings } = await runSteps(...steps);
         assert.deepEqual({ steps, outcomes, warnings: warnings.length }, { steps, outcomes: [outcome, outcome], warnings: 1 });
-        assert.match(warnings[0], /^HoldfastWarning: .* not protected: .* your ORM's own transaction/);
+        assert.match(warnings[0], /^HoldfastWarning: .* not protected: .* your ORM's own transaction; .* postgres\.js 3/);
       }
     });
 
@@ -212,6 +212,47 @@ suite("fenced on PostgreSQL", { timeout: 120_000, skip }, () => {
       await ended;
     });
     await assert.rejects(broken, { name: "FenceError", code: "rolled_back" });
+  });
+
+  test("the pool's next user finds a clean connection, however failed work has ended its transaction", async (t) => {
+    const pool = new pg.Pool({ ...postgres.settings, max: 1 });
+    t.after(() => pool.end());
+    for (const [ending, end, expected] of [
+      ["commit", (client) => client.query("COMMIT"), 90],
+      ["rollback", (client) => client.query("ROLLBACK"), 100],
+      ["close", (client) => client.end(), 100],
+      ["disconnect", (client) => assert.rejects(client.query("SELECT pg_terminate_backend(pg_backend_pid()), pg_sleep(60)")), 100],
+    ]) {
+      await reset(pool);
+      const client = await pool.connect();
+      const declined = fenced(client, token(17), async () => {
+        await client.query("UPDATE account SET balance = 90");
+        await end(client);
+        throw new Error("declined");
+      });
+      await assert.rejects(declined.finally(() => client.release()), { message: "declined" });
+      const { rows } = await pool.query("SELECT current_setting('idle_in_transaction_session_timeout') AS idle");
+      assert.deepEqual({ ending, idle: rows[0].idle, balance: await balance(pool) }, { ending, idle: "0", balance: expected });
+    }
+  });
+
+  test("work that releases its client does not roll back the writes of the pool's next user", async (t) => {
+    const pool = new pg.Pool({ ...postgres.settings, max: 1 });
+    t.after(() => pool.end());
+    for (const destroy of [false, true]) {
+      await reset(pool);
+      const client = await pool.connect();
+      const next = pool.query("UPDATE account SET balance = balance + 1");
+      const declined = fenced(client, token(17), async () => {
+        await client.query("UPDATE account SET balance = 90");
+        client.release(destroy);
+        if (destroy) await next; // The pool replaces a destroyed client immediately.
+        throw new Error("declined");
+      });
+      await assert.rejects(declined, { message: "declined" });
+      await next;
+      assert.equal(await balance(pool), 101);
+    }
   });
 
   test("what would protect nothing is refused", async (t) => {
