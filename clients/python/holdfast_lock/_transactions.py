@@ -126,20 +126,31 @@ class SQLAlchemy(Transaction):
     def begin(self, idle: float) -> None:
         super().begin(idle)
         if self.database.must_restore:
-            self._restore_before("commit")
-            self._restore_before("rollback")
+            self._restore_before_release()
 
-    def _restore_before(self, name: str) -> None:
-        """Restores the connection's settings at the event `name`. If the block
-        ends the transaction, that is the last chance before the connection
-        returns to its pool."""
+    def _restore_before_release(self) -> None:
+        """Arranges to restore the connection's settings if the block ends the
+        transaction, before the connection returns to its pool."""
+        sqlalchemy = importlib.import_module("sqlalchemy")
+        try:
+            for name in "commit", "rollback":
+                listener = self._connection, name, self._on_end
+                sqlalchemy.event.listen(*listener)
+                self._hooks.callback(sqlalchemy.event.remove, *listener)
+        except sqlalchemy.exc.InvalidRequestError:
+            # Old versions, such as 1.4, reject listeners if the engine comes
+            # from `execution_options`. Use the private list of callbacks with
+            # which those versions reset the isolation level.
+            record = self._connection.connection._connection_record
+            record.finalize_callback.append(self._on_end)
+            self._hooks.callback(self._remove_finalizer, record)
 
-        def restore(connection: Any) -> None:
-            self._try_restore()
+    def _remove_finalizer(self, record: Any) -> None:
+        if self._owns_connection():  # otherwise, the pool has removed it
+            record.finalize_callback.remove(self._on_end)
 
-        event = importlib.import_module("sqlalchemy.event")
-        event.listen(self._connection, name, restore)
-        self._hooks.callback(event.remove, self._connection, name, restore)
+    def _on_end(self, connection: Any) -> None:
+        self._try_restore()
 
     def work(self) -> Any:
         return self.db
@@ -246,6 +257,7 @@ def opened(db: Any) -> Iterator[Transaction]:
     _reject_async(db)
     if hasattr(db, "session_factory"):
         session = db()  # this thread's session from a scoped_session
+        _reject_async(session)
         try:
             yield SQLAlchemy(session)
         except BaseException:

@@ -187,6 +187,12 @@ class Session(User):
         return result.scalars().all() if result.returns_rows else []
 
 
+class SessionWithOptions(Session):
+    def open(self):
+        engine = self.engine.execution_options(logging_token="bank")
+        return sqlalchemy.orm.Session(engine)
+
+
 class ScopedSession(Session):
     def open(self):
         factory = sqlalchemy.orm.sessionmaker(self.engine)

@@ -72,7 +72,7 @@ class EndingsCase:
         write again. A block that then raises keeps its own exception, and any
         other block raises `error`."""
         both = False, True
-        for kind, writes, raises in self.each(ALL, both, both):
+        for kind, writes, raises in self.each(self.kinds, both, both):
             expected = (Declined, "balance") if raises else (error, words)
             with (
                 self.subTest(kind.__name__, writes=writes, raises=raises),
@@ -275,7 +275,8 @@ class Psycopg3Test(PostgresCase, unittest.TestCase):
 @needs("pymysql")
 class PyMySQLTest(MariaDBCase, unittest.TestCase):
     driver = "pymysql"
-    kinds = users.Driver, *SQLALCHEMY
+    # An engine's options affect only how MySQL's settings are restored.
+    kinds = users.Driver, users.SessionWithOptions, *SQLALCHEMY
 
 
 @needs("django")
