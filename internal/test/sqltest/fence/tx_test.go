@@ -203,3 +203,45 @@ func TestTransactionThatFnHasEndedIsInDoubt(t *testing.T) {
 		want(t, "fn commits", err, fence.ErrInDoubt)
 	})
 }
+
+func TestPoolIsCleanAfterFnEndsTheTransaction(t *testing.T) {
+	db := prepared(t, openPostgres(t))
+	db.SetMaxOpenConns(1)
+	disconnect := func(tx *sql.Tx) error {
+		if _, err := tx.Exec(`SELECT pg_terminate_backend(pg_backend_pid()), pg_sleep(60)`); err == nil {
+			return errors.New("the connection is still open")
+		}
+		return nil
+	}
+	for _, ending := range []struct {
+		name  string
+		end   func(*sql.Tx) error
+		total int64
+	}{
+		{"commit", (*sql.Tx).Commit, 2},
+		{"rollback", (*sql.Tx).Rollback, 1},
+		{"disconnect", disconnect, 1},
+	} {
+		t.Run(ending.name, func(t *testing.T) {
+			want(t, "the first total", put(t.Context(), db, nil, 1, token("a", 1)), nil)
+			err := fence.DoTx(t.Context(), db, nil, tokens(token("a", 1)), func(tx *sql.Tx) error {
+				if _, err := tx.Exec(`UPDATE invoice SET total = 2`); err != nil {
+					return err
+				}
+				if err := ending.end(tx); err != nil {
+					return err
+				}
+				if _, err := tx.Exec(`UPDATE invoice SET total = 3`); err == nil {
+					t.Error("a write after the end of the transaction succeeded; want an error")
+				}
+				return nil
+			})
+			want(t, "the ended transaction", err, fence.ErrInDoubt)
+			wantTotal(t, db, ending.total)
+			if limit := number(t, db, `SELECT setting::int FROM pg_settings WHERE name = $1`, idleLimit); limit != 0 {
+				t.Errorf("the next user's idle timeout is %d ms; want 0", limit)
+			}
+			want(t, "the next transaction", put(t.Context(), db, nil, 4, token("a", 1)), nil)
+		})
+	}
+}
