@@ -44,8 +44,8 @@ install_node() {
 	CHECKPOINT_DISABLE=1 PRISMA_SCHEMA_ENGINE_BINARY=/bin/false node_modules/.bin/prisma generate --no-hints --schema drivers/schema.prisma
 }
 
-run_table() {
-	node --test --test-reporter=spec table.test.js
+run_tests() {
+	node --test --test-reporter=spec adapters.test.js table.test.js
 }
 
 lint() {
@@ -75,4 +75,4 @@ rm -rf dist
 node extract.js
 together build_go install_python build_client install_node
 node_modules/.bin/tsc --noCheck --noResolve --isolatedModules # the slow type check is part of lint
-together run_table lint
+together run_tests lint

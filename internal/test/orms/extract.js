@@ -5,7 +5,7 @@ import { codeUnder } from "./guide.js";
 const dist = new URL("dist/", import.meta.url);
 mkdirSync(dist, { recursive: true });
 
-for (const orm of ["SQLAlchemy", "Django"]) {
+for (const orm of ["SQLAlchemy", "AsyncSession", "Django"]) {
   writeFileSync(new URL(`${orm.toLowerCase()}_example.py`, dist), codeUnder(orm));
 }
 
@@ -22,20 +22,36 @@ async function transfer(source: number, target: number, amount: number) {
     }));
 }`;
 
+/** Replaces text that the code must contain. */
+function edit(code, pattern, replacement) {
+  const edited = code.replace(pattern, replacement);
+  if (edited === code) throw new Error(`expected ${pattern} in this example:\n${code}`);
+  return edited;
+}
+
+const checkTokens = codeUnder("TypeScript ORMs");
+writeFileSync(new URL("check-tokens.ts", dist), `${checkTokens}\nexport { checkTokens };\n`);
+
+// The guide describes the examples for postgres.js as changes to the Drizzle example.
+const postgresJS4 = edit(edit(codeUnder("Drizzle"), ".rows", ""), /^db\.\$client\.on.*/m, "");
+const postgresJS3 = codeUnder("postgres.js 3") + edit(postgresJS4, "db.transaction", "transaction");
+
 // Each example expects the application to define the names in `imports`.
 const examples = [
   { driver: "prisma7", imports: "prisma", code: codeUnder("Prisma 7") },
   { driver: "prisma8", imports: "db", code: prisma8 },
   { driver: "typeorm", imports: "Account, dataSource", code: codeUnder("TypeORM") },
   { driver: "drizzle", imports: "accounts, db", code: codeUnder("Drizzle") },
+  { driver: "postgres-js3", imports: "accounts, databaseUrl, db, drizzle, postgres", code: postgresJS3, check: edit(checkTokens, "'10s'", "'0'") },
+  { driver: "postgres-js4", imports: "accounts, db", code: postgresJS4 },
 ];
 
-for (const { driver, imports, code } of examples) {
+for (const { driver, imports, code, check = checkTokens } of examples) {
   const program = [
-    'import { serve } from "../drivers/commands.js";',
+    'import { betweenWrites, serve } from "../drivers/commands.js";',
     `import { load, ${imports} } from "../drivers/${driver}.js";`,
-    codeUnder("TypeScript ORMs"),
-    code,
+    check,
+    edit(code, "as const) {", "$& if (id === target) await betweenWrites();"),
     "await serve(load, transfer);",
   ];
   writeFileSync(new URL(`${driver}.ts`, dist), program.join("\n"));

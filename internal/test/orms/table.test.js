@@ -5,11 +5,14 @@
 //
 //	load                           loads all accounts through the ORM, without a lock
 //	transfer SOURCE TARGET AMOUNT  calls the example
+//	slow SOURCE TARGET AMOUNT      calls the example, and runs other queries for 12 s between its writes
+//	cancel SOURCE TARGET AMOUNT    calls the example, and cancels it between its writes (AsyncSession only)
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { after, before, suite, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { startPostgres } from "../../../clients/typescript/test/postgres.js";
 import { serve, until } from "../../../clients/typescript/test/server.js";
@@ -18,13 +21,20 @@ import { codeUnder } from "./guide.js";
 const python = process.env.HOLDFAST_TEST_PYTHON;
 const drivers = {
   SQLAlchemy: [python, "drivers/with_sqlalchemy.py", "dist/sqlalchemy_example.py"],
+  AsyncSession: [python, "drivers/with_asyncsession.py", "dist/asyncsession_example.py"],
   Django: [python, "drivers/with_django.py", "dist/django_example.py"],
   "Prisma 7": [process.execPath, "dist/out/dist/prisma7.js"],
   "Prisma 8": [process.execPath, "dist/out/dist/prisma8.js"],
   TypeORM: [process.execPath, "dist/out/dist/typeorm.js"],
   Drizzle: [process.execPath, "dist/out/dist/drizzle.js"],
+  "postgres.js 3": [process.execPath, "dist/out/dist/postgres-js3.js"],
+  "postgres.js 4": [process.execPath, "dist/out/dist/postgres-js4.js"],
   GORM: ["dist/gorm"],
 };
+
+// Debian's Python, which replaces environment.yml if micromamba is missing, may lack the asynchronous driver.
+const lacksAsyncpg = python === "/usr/bin/python3" && spawnSync(python, ["-c", "import asyncpg"]).status !== 0;
+const skips = { AsyncSession: lacksAsyncpg && "asyncpg is not installed: apt-get install python3-asyncpg" };
 
 let postgres;
 let databases = 0;
@@ -78,6 +88,32 @@ async function newBank(t, command) {
   };
 }
 
+/** Waits until the query returns a row. */
+function untilRow(db, query) {
+  return until(async () => {
+    await sleep(50);
+    return (await db.query(query)).rowCount > 0;
+  }, 60_000);
+}
+
+/** Stops the owner's process within a transfer of 10. `late` is the response, which arrives after the process resumes. */
+async function pauseInTransfer(db, owner) {
+  // Otherwise a driver that prepares its statements would stop before its first read.
+  assert.equal(await owner.send("transfer 1 2 0"), "ok");
+
+  // The table lock delays the owner's first read, so that the owner stops between that read and its write.
+  await db.query("BEGIN; LOCK TABLE account");
+  const late = owner.send("transfer 1 2 10");
+  const blocked = `SELECT FROM pg_locks WHERE NOT granted AND relation = 'account'::regclass
+    AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`;
+  await untilRow(db, blocked);
+  owner.child.kill("SIGSTOP");
+  await db.query("COMMIT");
+  return { late };
+}
+
+const pausedOwner = "an owner that is paused beyond its TTL does not overwrite its successor";
+
 // Each case starts with a balance of 100 in the accounts 1 and 2.
 const cases = {
   async "processes that have loaded the rows before locking lose no update"({ processes, balances }) {
@@ -100,19 +136,8 @@ const cases = {
     assert.deepEqual(await balances(), [99, 101]);
   },
 
-  async "an owner that is paused beyond its TTL does not overwrite its successor"({ db, processes: [owner, successor], balances }) {
-    // Otherwise a driver that prepares its statements would stop before its first read.
-    assert.equal(await owner.send("transfer 1 2 0"), "ok");
-
-    // The table lock delays the owner's first read, so that the owner stops between that read and its write.
-    await db.query("BEGIN; LOCK TABLE account");
-    const late = owner.send("transfer 1 2 10");
-    const blocked = `SELECT FROM pg_locks WHERE NOT granted AND relation = 'account'::regclass
-      AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`;
-    await until(async () => (await db.query(blocked)).rowCount > 0);
-    owner.child.kill("SIGSTOP");
-    await db.query("COMMIT");
-
+  async [pausedOwner]({ db, processes: [owner, successor], balances }) {
+    const { late } = await pauseInTransfer(db, owner);
     assert.equal(await successor.send("transfer 1 2 1"), "ok");
     owner.child.kill("SIGCONT");
     const response = await late;
@@ -123,6 +148,19 @@ const cases = {
     assert.deepEqual(await balances(), [89, 111]);
   },
 
+  async "work that outlasts the idle timeout beside a busy pool leaves both writes or neither"({ orm, processes: [{ send }], balances, writes }) {
+    // The guide turns the timeout off for postgres.js 3.
+    const commits = orm === "postgres.js 3";
+    const earlierWrites = await writes();
+    const response = await send("slow 1 2 10");
+    assert.deepEqual(await balances(), commits ? [90, 110] : [100, 100]);
+    assert.match(response, commits ? /^ok$/ : /^error /);
+    assert.equal(await writes(), earlierWrites + (commits ? 2 : 1));
+
+    assert.equal(await send("transfer 1 2 1"), "ok");
+    assert.deepEqual(await balances(), commits ? [89, 111] : [99, 101]);
+  },
+
   // This is the state that an owner finds if it was paused before it began its transaction.
   async "an owner writes nothing if the database has seen a newer token"({ db, processes: [{ send }], balances }) {
     await db.query("INSERT INTO holdfast_fence VALUES ('account/2', $1)", [Number.MAX_SAFE_INTEGER]);
@@ -131,19 +169,60 @@ const cases = {
   },
 };
 
-// The paused owners mostly wait, so several ORMs run at a time.
-suite("docs/database-writes.md", { concurrency: 4 }, () => {
+// These cases apply to one row each. They replace a common case of the same name.
+const specialCases = {
+  AsyncSession: {
+    async "a cancellation between two writes leaves neither"({ db, processes: [{ send }], balances, writes }) {
+      const earlierWrites = await writes();
+      assert.match(await send("cancel 1 2 10"), /^error CancelledError/);
+      assert.equal(await writes(), earlierWrites + 1);
+      assert.deepEqual(await balances(), [100, 100]);
+      await db.query("SELECT FROM account FOR UPDATE NOWAIT"); // This fails if the transaction is still open.
+
+      assert.equal(await send("transfer 1 2 1"), "ok");
+      assert.deepEqual(await balances(), [99, 101]);
+    },
+  },
+
+  "postgres.js 3": {
+    // Without the idle timeout, the successor gets the lock and then waits for the owner's transaction.
+    async [pausedOwner]({ db, processes: [owner, successor], balances }) {
+      const { late } = await pauseInTransfer(db, owner);
+      const next = successor.send("transfer 1 2 1");
+      const waiting = "SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'transactionid'";
+      await untilRow(db, waiting);
+      owner.child.kill("SIGCONT");
+      await late; // The owner commits, even if it then reports the lost lock.
+      assert.equal(await next, "ok");
+      assert.deepEqual(await balances(), [89, 111]);
+    },
+
+    async "a disconnect between two writes leaves neither"({ db, processes: [{ send }], balances }) {
+      const slow = send("slow 1 2 10");
+      await untilRow(db, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+        WHERE datname = current_database() AND state = 'idle in transaction' AND query LIKE 'update%'`);
+      assert.match(await slow, /^error /);
+      assert.deepEqual(await balances(), [100, 100]);
+
+      assert.equal(await send("transfer 1 2 1"), "ok");
+      assert.deepEqual(await balances(), [99, 101]);
+    },
+  },
+};
+
+// The paused and slow owners mostly wait, so all ORMs run at the same time.
+suite("docs/database-writes.md", { concurrency: true }, () => {
   before(async () => {
     postgres = await startPostgres();
   });
   after(() => postgres?.stop());
 
   for (const [orm, command] of Object.entries(drivers)) {
-    test(orm, { timeout: 300_000, concurrency: 1 }, async (t) => {
+    test(orm, { timeout: 300_000, concurrency: 1, skip: skips[orm] }, async (t) => {
       const bank = await newBank(t, command);
-      for (const [name, check] of Object.entries(cases)) {
+      for (const [name, check] of Object.entries({ ...cases, ...specialCases[orm] })) {
         await bank.reset();
-        await t.test(name, () => check(bank));
+        await t.test(name, () => check({ orm, ...bank }));
       }
     });
   }

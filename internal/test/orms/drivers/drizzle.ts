@@ -1,8 +1,8 @@
 import { drizzle } from "drizzle-orm/node-postgres";
-import { integer, pgTable } from "drizzle-orm/pg-core";
 import pg from "pg";
+import { accounts } from "./accounts.js";
 
-export const accounts = pgTable("account", { id: integer().primaryKey(), balance: integer().notNull() });
+export { accounts };
 
 export const db = drizzle({ client: new pg.Pool() });
 

@@ -3,7 +3,7 @@
 import os
 
 import django
-from commands import example, serve
+from commands import example, keep_pool_busy, serve
 from django.conf import settings
 from django.db import connection, models
 from django.test import Client
@@ -33,8 +33,9 @@ class Account(models.Model):
         db_table = "account"
 
 
+view = example(Account)
 urlpatterns = [
-    path("<int:source>/<int:target>/<int:amount>", example(Account)),
+    path("<int:source>/<int:target>/<int:amount>", view),
 ]
 
 
@@ -51,4 +52,23 @@ def transfer(source, target, amount):
         connection.close_if_unusable_or_obsolete()
 
 
-serve(load, transfer)
+def other_request():
+    load()
+    connection.close()
+
+
+def slow(source, target, amount):
+    """Calls the view as a worker would, with no cleanup after a request."""
+
+    def after_write(instance, **_):
+        if instance.id == source:
+            keep_pool_busy(other_request)
+
+    models.signals.post_save.connect(after_write)
+    try:
+        view(None, source, target, amount)
+    finally:
+        models.signals.post_save.disconnect(after_write)
+
+
+serve(load=load, transfer=transfer, slow=slow)

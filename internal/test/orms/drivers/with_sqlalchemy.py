@@ -2,18 +2,14 @@
 
 from functools import partial
 
-from commands import example, serve
-from sqlalchemy import Column, Integer, create_engine
-from sqlalchemy.orm import Session, declarative_base
+from commands import example, keep_pool_busy, serve
+from sqlalchemy import create_engine, event
+from sqlalchemy.orm import Session
+from sqlalchemy_models import Account
 
-
-class Account(declarative_base()):
-    __tablename__ = "account"
-    id = Column(Integer, primary_key=True)
-    balance = Column(Integer)
-
-
-session = Session(create_engine("postgresql://"), expire_on_commit=False)
+engine = create_engine("postgresql://")
+session = Session(engine, expire_on_commit=False)
+transfer = partial(example(Account), session)
 
 # The session caches an object only while the program refers to it.
 loaded = []
@@ -23,4 +19,17 @@ def load():
     loaded[:] = session.query(Account).all()
 
 
-serve(load, partial(example(Account), session))
+def other_request():
+    with Session(engine) as other:
+        other.query(Account).all()
+
+
+def slow(*numbers):
+    @event.listens_for(session, "after_flush_postexec", once=True)
+    def after_write(*_):
+        keep_pool_busy(other_request)
+
+    transfer(*numbers)
+
+
+serve(load=load, transfer=transfer, slow=slow)

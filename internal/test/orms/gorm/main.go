@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"sync"
+	"time"
 
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
@@ -20,6 +22,15 @@ import (
 type Account struct {
 	ID      int
 	Balance int
+}
+
+// afterWrite runs after each write of the current command.
+var afterWrite func()
+
+// AfterUpdate is the hook that GORM calls after it has written an account.
+func (*Account) AfterUpdate(*gorm.DB) error {
+	afterWrite()
+	return nil
 }
 
 func main() {
@@ -55,9 +66,31 @@ func execute(locks *client.Client, db *gorm.DB, command string) error {
 		var accounts []Account
 		return db.Find(&accounts).Error
 	}
+	var verb string
 	var source, target, amount int
-	if _, err := fmt.Sscanf(command, "transfer %d %d %d", &source, &target, &amount); err != nil {
+	if _, err := fmt.Sscanf(command, "%s %d %d %d", &verb, &source, &target, &amount); err != nil {
 		return err
 	}
+	afterWrite = func() {}
+	if verb == "slow" {
+		afterWrite = sync.OnceFunc(func() { keepPoolBusy(db) })
+	}
 	return transfer(context.Background(), locks, db, source, target, amount)
+}
+
+// keepPoolBusy runs concurrent queries for longer than the idle timeout.
+func keepPoolBusy(db *gorm.DB) {
+	end := time.Now().Add(12 * time.Second)
+	var requests sync.WaitGroup
+	for range 3 {
+		requests.Go(func() {
+			for time.Now().Before(end) {
+				if err := db.Find(&[]Account{}).Error; err != nil {
+					log.Fatal(err)
+				}
+				time.Sleep(250 * time.Millisecond)
+			}
+		})
+	}
+	requests.Wait()
 }
