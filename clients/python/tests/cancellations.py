@@ -20,7 +20,6 @@ from datetime import UTC, datetime, timedelta
 from unittest import mock
 
 from holdfast_lock import AsyncClient, Client, Key, _keeper, _loops, _service
-from holdfast_lock._schedule import Schedule
 
 from .harness import eventually_async
 
@@ -92,20 +91,11 @@ class Operations:
             self.reached = lambda: True
             await asyncio.Event().wait()
 
-        # Every run counts as new, so this one starts immediately.
+        # The schedule catches up on this run immediately.
         now = datetime.now(UTC) - timedelta(minutes=5)
         cron = f"{now.minute} {now.hour} * * * UTC"
-        create = Schedule.__init__
-
-        def started_long_ago(schedule, *arguments):
-            create(schedule, *arguments)
-            schedule._began -= 3600
-
-        with (
-            mock.patch.object(Schedule, "__init__", started_long_ago),
-            mock.patch("holdfast_lock._schedule._log.warning"),
-        ):
-            await self.locks.schedule(key, cron, work, exp=TTL)
+        with mock.patch("holdfast_lock._schedule._log.warning"):
+            await self.locks.schedule(key, cron, work, exp=TTL, catch_up=3600)
 
     async def check(self, key):
         await self.locks.check(key)

@@ -142,7 +142,7 @@ class ScheduleTest(TestCase):
 
         adapted = functools.wraps(lambda: None)(lambda held, time: None)
         for start in in_thread, lambda work: asyncio.run(in_task(work)):
-            for work in lambda: 0, lambda held: 0, lambda held, time, db: 0:
+            for work in lambda: 0, lambda held: 0, lambda held, at, db: 0:
                 with self.assertLogs("holdfast_lock", "ERROR") as logs:
                     start(work)
                 self.assertIn("must take two arguments", logs.output[0])

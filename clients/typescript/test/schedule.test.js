@@ -41,6 +41,28 @@ suite("schedule", { timeout }, () => {
     }
   });
 
+  test("backs off with jitter until a request succeeds", async (t) => {
+    t.mock.method(process, "emitWarning", () => {});
+    t.mock.method(Math, "random", () => 0.5);
+    t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+    const closedRun = { time: "2031-03-03T12:00:00Z", key: "report/2031-03-03T12:00Z", superseded_by: [], age: 0, left: 0, next: 1 };
+    const sent = [];
+    const fetch = async (url) => {
+      if (String(url).includes("/schedule")) sent.push(Date.now());
+      return sent.length === 6 ? Response.json(closedRun) : Response.json({ error: "unavailable", message: "no leader" }, { status: 503 });
+    };
+    const stopping = new AbortController();
+    const job = new Holdfast("http://127.0.0.1:1", { fetch }).schedule("report", { cron: "@daily UTC", signal: stopping.signal }, () => {});
+    while (sent.length < 8) {
+      await new Promise(setImmediate);
+      t.mock.timers.tick(10);
+    }
+    stopping.abort();
+    await job;
+    const pauses = sent.slice(1).map((time, i) => Math.round((time - sent[i]) / 500) * 500);
+    assert.deepEqual(pauses, [1500, 3000, 6000, 7500, 7500, 0, 1500]);
+  });
+
   test("passes a failure to onError, and survives an error of onError", async (t) => {
     const logged = t.mock.method(console, "error", () => {});
     const [failure, mistake] = [new RangeError("no data"), new TypeError("no logger")];
