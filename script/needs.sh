@@ -34,6 +34,7 @@ look() {
 	need git command -v git # installing from a Git URL
 	need dpkg command -v dpkg # installing a package
 	need curl command -v curl # commands in the documentation
+	need openssl command -v openssl # commands in the documentation
 	need python3 python3 -c 'import json, sqlite3, urllib.request' # commands in the documentation
 	need python3-urllib3 python3 -c 'import urllib3' # a client that retries requests
 	need procps command -v pgrep # finding processes in CLI tests
