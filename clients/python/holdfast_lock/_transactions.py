@@ -164,12 +164,30 @@ class SQLAlchemy(Transaction):
             self.db.flush()
             # The session's commit would release the savepoints that the block
             # left open, but `before_commit` may have removed them by then.
-            while self.db.in_nested_transaction():
-                self.db.get_nested_transaction().commit()
+            for savepoint in self._open_savepoints():
+                savepoint.commit()
         super().commit()
 
+    def _open_savepoints(self) -> list[Any]:
+        """Returns the session's savepoints, innermost first. If a listener
+        restarts each savepoint, the session can still report one from an
+        earlier transaction, which is omitted."""
+        savepoints = []
+        current = self.db.get_nested_transaction()
+        while current is not None and current.nested:
+            savepoints.append(current)
+            current = current.parent
+        return savepoints if current is self._transaction else []
+
     def _commit(self) -> None:
-        self._transaction.commit()
+        try:
+            self._transaction.commit()
+        except Exception:
+            # SQLite keeps the transaction open after it has rejected a commit,
+            # but SQLAlchemy considers it ended, and would send no rollback.
+            if isinstance(self.database, SQLite) and self._owns_connection():
+                self.database.db.rollback()
+            raise
 
     def _roll_back(self) -> None:
         _roll_back_current(self.db)

@@ -132,6 +132,23 @@ class EndingsCase:
                         raise Declined
                 self.assert_clean(user, [] if raises else [1, 2])
 
+    def test_block_commits_although_a_listener_restarts_its_savepoint(self):
+        def restart(session, ended):
+            if ended.nested:
+                self.assertLess(next(restarts), 10, "the commit never ends")
+                session.begin_nested()
+
+        for (kind,) in self.each([users.Session]):
+            restarts = itertools.count()
+            with self.using(kind) as user:
+                listener = user.db, "after_transaction_end", restart
+                sqlalchemy.event.listen(*listener)
+                with user.transaction(TOKEN):
+                    user.db.begin_nested()
+                    put(user, 1)
+                sqlalchemy.event.remove(*listener)
+                self.assert_clean(user, [1])
+
 
 class ServerCase(EndingsCase):
     """Tests for the drivers of database servers."""
@@ -248,6 +265,21 @@ class DjangoCase:
 @needs("sqlalchemy")
 class SQLiteTest(EndingsCase, DjangoCase, unittest.TestCase):
     database, driver = users.SQLite, "sqlite3"
+
+    def test_rejected_commit_leaves_no_write_pending(self):
+        self.backend.observe(
+            "CREATE TABLE node (id int PRIMARY KEY, "
+            "parent int REFERENCES node DEFERRABLE INITIALLY DEFERRED)"
+        )
+        for kind in ALL:
+            with self.subTest(kind.__name__), self.using(kind) as user:
+                user.run("PRAGMA foreign_keys = on")
+                user.commit()
+                with self.assertRaisesRegex(Exception, "FOREIGN KEY"):
+                    with user.transaction(TOKEN):
+                        put(user, 1)
+                        user.run("INSERT INTO node VALUES (1, 2)")
+                self.assert_clean(user, [])
 
 
 @needs("django")
