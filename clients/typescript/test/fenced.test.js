@@ -255,6 +255,18 @@ suite("fenced on PostgreSQL", { timeout: 120_000, skip }, () => {
     }
   });
 
+  test("a released client does not keep its place in the pool if the work hangs", async (t) => {
+    const pool = new pg.Pool({ ...postgres.settings, max: 1, connectionTimeoutMillis: 30_000 });
+    t.after(() => pool.end());
+    await reset(pool);
+    const client = await pool.connect();
+    await new Promise((started, failed) => {
+      fenced(client, token(17), () => new Promise(() => started()), { idle: 2000 }).catch(failed);
+    });
+    client.release(); // as after the caller's own time limit
+    assert.equal(await balance(pool), 100);
+  });
+
   test("what would protect nothing is refused", async (t) => {
     const client = await connect(t);
     await reset(client);
