@@ -1,5 +1,6 @@
 // Servers that have too many connections or requests at the moment.
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { mock, suite, test } from "node:test";
@@ -92,13 +93,14 @@ suite("busy servers", { timeout: 120_000 }, () => {
 
   test("a crowd does not return at once", async (t) => {
     const pauses = [];
-    t.mock.method(globalThis, "setTimeout", (_, ms) => void pauses.push(ms));
+    const crowd = new AsyncLocalStorage(); // The clients of earlier tests may still start timers.
+    t.mock.method(globalThis, "setTimeout", (_, ms) => void crowd.getStore()?.push(ms));
     const fetch = async () => ({
       status: 429,
       headers: new Headers({ "retry-after": "1" }),
       text: async () => '{"error":"limit","message":"connections","busy":true}',
     });
-    for (let i = 0; i < 100; i++) void new Holdfast("http://server", { fetch }).check("x");
+    for (let i = 0; i < 100; i++) void crowd.run(pauses, () => new Holdfast("http://server", { fetch }).check("x"));
     await new Promise(setImmediate);
     const between = pauses.filter((ms) => ms >= 1_000 && ms <= 2_000);
     assert.equal(between.length, 100);
