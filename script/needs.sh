@@ -69,7 +69,7 @@ look() {
 	need caddy command -v caddy # clients behind a proxy
 	need varnish sh -c 'PATH=$PATH:/usr/sbin command -v varnishd' # clients behind a cache
 	need prometheus command -v promtool # the alert rules
-	need kubernetes-client command -v kubectl # the manifests
+	need kubernetes-client command -v kubectl # commands in the documentation
 	need systemd command -v systemd-analyze # the systemd unit
 	need shellcheck command -v shellcheck # make check
 	need lua-check command -v luacheck

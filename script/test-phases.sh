@@ -52,6 +52,7 @@ race_test() {
 compile() {
 	CGO_ENABLED=1 go list -race -export -test ./... >/dev/null &&
 		CGO_ENABLED=0 go list -C internal/redis/redisapi/testdata/valkeyrie -export ./... >/dev/null &&
+		CGO_ENABLED=0 go tool -C script/tools -n kustomize >/dev/null &&
 		race_test ./internal/test/faults -run 'TestFaults/^$' # builds the server with an adjustable clock
 }
 

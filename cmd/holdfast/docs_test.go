@@ -37,7 +37,8 @@ var typescriptPages = []string{"docs/database-writes.md", "docs/jobs-in-applicat
 // programs lists the optional programs that pages run, with their Debian packages. Node.js is
 // checked separately.
 var programs = []struct{ command, debian string }{
-	{"curl", "curl"}, {"openssl", "openssl"}, {"python3", "python3"}, {"redis-cli", "redis-server"},
+	{"curl", "curl"}, {"kubectl", "kubernetes-client"}, {"openssl", "openssl"},
+	{"python3", "python3"}, {"redis-cli", "redis-server"},
 }
 
 // TestDocumentedCommands runs the commands of the documentation with the program, and compares their output.
