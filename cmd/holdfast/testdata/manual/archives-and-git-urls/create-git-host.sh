@@ -1,7 +1,8 @@
 # A local repository stands in for the one at HOST/PATH. Each run uses a new host name, because Go
 # caches what it downloads.
 git_host=git-$$.test
-mkdir holdfast.git && tar -C "$SOURCE" -c --exclude-vcs --exclude={node_modules,bin,dist} . | tar -C holdfast.git -x
+# Git distrusts another user's directory, so the copy must not keep the owner of $SOURCE.
+mkdir holdfast.git && tar -C "$SOURCE" -c --exclude-vcs --exclude={node_modules,bin,dist} . | tar -C holdfast.git -x --no-same-owner
 git config --global user.name test && git config --global user.email test@localhost
 git -C holdfast.git init -q -b main && git -C holdfast.git add . && git -C holdfast.git commit -q -m test
 git config --global url."file://$PWD/".insteadOf "https://$git_host/team/"
