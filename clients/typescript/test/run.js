@@ -54,15 +54,15 @@ const platforms = process.env.HOLDFAST_TEST_ALL && !process.env.HOLDFAST_TEST_QU
 const endInstallation = platforms ? installPlatforms(platforms) : () => {};
 try {
   const server = join(directory, process.platform === "win32" ? "holdfast.exe" : "holdfast");
-  const later = process.env.HOLDFAST_TEST_BUSY && "many-locks.test.js"; // script/test-phases.sh runs it alone
-  const tests = readdirSync(here).filter((name) => name.endsWith(".test.js") && name !== later);
+  const env = { HOLDFAST_TEST_SERVER: server, ...(platforms && { HOLDFAST_TEST_PLATFORMS: platforms }) };
+  // This file needs the CPU to itself. If other suites are running, script/test-phases.sh runs it later.
+  const alone = "many-locks.test.js";
+  const together = readdirSync(here).filter((name) => name.endsWith(".test.js") && name !== alone);
+  const groups = process.env.HOLDFAST_TEST_BUSY ? [together] : [together, [alone]];
   passed =
     examplesCompile() &&
     run("go", ["build", "-o", server, "./cmd/holdfast"], repository, { CGO_ENABLED: "0" }) &&
-    test(tests, {
-      HOLDFAST_TEST_SERVER: server,
-      ...(platforms && { HOLDFAST_TEST_PLATFORMS: platforms }),
-    });
+    groups.map((files) => test(files, env)).every(Boolean);
 } finally {
   endInstallation();
   rmSync(directory, { recursive: true, force: true });
