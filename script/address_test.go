@@ -17,12 +17,14 @@ func TestSetAddressRenamesTheModuleAndLinksThePackages(t *testing.T) {
 	const address = "https://" + module
 	const manual = "cmd/holdfast/testdata/manual/"
 	wants := map[string][]string{
-		"go.mod":                       {"module " + module + "\n"},
-		"clients/scenarios/go.mod":     {"module " + module + "/clients", "replace " + module + " =>", "\t" + module + " v0"},
-		"clients/scenarios/suspend.go": {"sinceBoot " + module + "/client/"},
-		"script/version_test.go":       {`"` + module + `"`, `"` + module + `/internal/test/needs"`},
-		"docs/go.md":                   {"go get " + module + "/client", "-replace " + module + "="},
-		manual + "go/create-app.sh":    {`"` + module + `/client"`},
+		"go.mod":                        {"module " + module + "\n"},
+		"clients/scenarios/go.mod":      {"module " + module + "/clients", "replace " + module + " =>", "\t" + module + " v0"},
+		"clients/scenarios/suspend.go":  {"sinceBoot " + module + "/client/"},
+		"script/version_test.go":        {`"` + module + `"`, `"` + module + `/internal/test/needs"`},
+		"docs/go.md":                    {"go get " + module + "/client", "-replace " + module + "="},
+		"docs/install.md":               {"\n## Install with Go\n", "`go install " + module + "/cmd/holdfast@latest`"},
+		"docs/archives-and-git-urls.md": {"(install.md#install-with-go)", "-replace " + module + "="},
+		manual + "go/create-app.sh":     {`"` + module + `/client"`},
 
 		"clients/python/README.md":      {"(" + address + "/blob/HEAD/docs/python.md)"},
 		"clients/python/pyproject.toml": {`Homepage = "` + address + `"`},

@@ -57,6 +57,14 @@ done
 edit docs/go.md "s#^The module path is .*, so (Go needs)#To add the client to your module, run \`go get $module/client\`.\\
 \\
 If you use a fork or a private mirror instead, \\1#"
+edit docs/install.md "s%^## Install from source\$%## Install with Go\\
+\\
+To install only the binary, run \`go install $module/cmd/holdfast@latest\`.\\
+Go puts it in \`~/go/bin\` by default.\\
+\\
+&%"
+edit docs/archives-and-git-urls.md "s%^To install the binary without a clone, %A public release needs [only one command](install.md#install-with-go).\\
+To install the binary from a fork or a private mirror, %"
 
 # Registries show a README without the repository around it, so its links must be absolute.
 for client in python typescript; do

@@ -1,4 +1,4 @@
-# A local repository stands in for the one at HOST/PATH. Each run uses a new host name, because Go
+# A local repository stands in for the page's REPOSITORY. Each run uses a new host name, because Go
 # caches what it downloads.
 git_host=git-$$.test
 # Git distrusts another user's directory, so the copy must not keep the owner of $SOURCE.
