@@ -3,6 +3,7 @@ name: Release
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch: # a rehearsal, which builds and tests but creates no release
 
 permissions:
   contents: read
@@ -16,7 +17,12 @@ jobs:
         with: {fetch-depth: 0} # the versions of the Linux packages count the commits
       # The checkout belongs to the runner's user, but the container runs as root.
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      # The tag determines the versions in the file names. It is never pushed.
+      - name: Tag the checkout for a rehearsal
+        if: github.event_name == 'workflow_dispatch'
+        run: git tag --force "v$(cat VERSION)"
       - name: Check that the tag matches the file VERSION
+        if: github.event_name == 'push'
         run: test "$(sh script/version.sh)" = "$GITHUB_REF_NAME"
       - uses: actions/setup-go@v6
         with: {go-version: "1.26", check-latest: true, cache: false}
@@ -42,6 +48,9 @@ jobs:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0} # test-upgrade builds the previous release
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Tag the checkout for a rehearsal
+        if: github.event_name == 'workflow_dispatch'
+        run: git tag --force "v$(cat VERSION)"
       - uses: actions/setup-go@v6
         with: {go-version: "1.26", check-latest: true}
       - run: make ${{ matrix.target }}
@@ -49,6 +58,7 @@ jobs:
 
   # Only this job may write to the repository, so it runs none of the project's dependencies.
   draft:
+    if: github.event_name == 'push'
     needs: [build, test]
     runs-on: ubuntu-latest
     permissions:
