@@ -13,6 +13,8 @@ from collections.abc import Callable
 from inspect import BoundArguments, Parameter, Signature
 from typing import Any, NamedTuple
 
+from ._signatures import signature_of
+
 KeyFunction = Callable[..., Any]
 
 _VARIADIC = Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD
@@ -62,8 +64,8 @@ def _candidates(
     never replaces a default value of `key`.
     """
     try:
-        signature = inspect.signature(key)
-        call = inspect.signature(function).bind(*given.args, **given.kwargs)
+        signature = signature_of(key)
+        call = signature_of(function).bind(*given.args, **given.kwargs)
     except (TypeError, ValueError):
         # The signatures are missing or misleading, so pass the arguments
         # unchanged. For example, built-ins such as str.format have no

@@ -1,0 +1,66 @@
+"""Reads a function's parameters without evaluating its annotations.
+
+Since Python 3.14, `inspect.signature` evaluates annotations, which may name
+types that only a type checker imports. No `annotation_format` prevents that:
+even `Format.STRING` performs lazy imports, and it raises TypeError for some
+valid annotations, such as those with an f-string.
+"""
+
+import functools
+import inspect
+import sys
+from collections.abc import Callable
+from types import FunctionType, MethodType
+from typing import Any
+
+if sys.version_info >= (3, 14):
+    from annotationlib import Format
+
+
+def signature_of(
+    function: Callable[..., Any], *, follow_wrapped: bool = True
+) -> inspect.Signature:
+    """Like `inspect.signature`, but the result may lack the annotations."""
+    if sys.version_info >= (3, 14):
+        return inspect.signature(
+            _without_annotations(function, follow_wrapped),
+            follow_wrapped=follow_wrapped,
+            # This tolerates undefined names in the annotations that remain.
+            annotation_format=Format.FORWARDREF,
+        )
+    return inspect.signature(function, follow_wrapped=follow_wrapped)
+
+
+def _without_annotations(
+    function: Callable[..., Any], follow_wrapped: bool
+) -> Callable[..., Any]:
+    """Returns a callable with the parameters of `function`, but without its
+    annotations. It tries the kinds of callable in the same order as
+    `inspect.signature`, and returns others, such as classes, unchanged."""
+    if follow_wrapped:
+        function = inspect.unwrap(function, stop=_has_own_signature)
+    if isinstance(function, MethodType):
+        unbound = _without_annotations(function.__func__, follow_wrapped)
+        return MethodType(unbound, function.__self__)
+    if getattr(function, "__signature__", None) is not None:
+        return function
+    if isinstance(function, functools.partial):
+        inner = _without_annotations(function.func, follow_wrapped)
+        return functools.partial(inner, *function.args, **function.keywords)
+    if isinstance(function, FunctionType):
+        copy = FunctionType(
+            function.__code__, {}, closure=function.__closure__
+        )
+        copy.__defaults__ = function.__defaults__
+        copy.__kwdefaults__ = function.__kwdefaults__
+        copy.__dict__.update(function.__dict__)
+        return copy
+    call = inspect.getattr_static(type(function), "__call__", None)
+    imitates_function = hasattr(function, "__code__")
+    if isinstance(call, FunctionType) and not imitates_function:
+        return _without_annotations(MethodType(call, function), follow_wrapped)
+    return function
+
+
+def _has_own_signature(wrapper: Callable[..., Any]) -> bool:
+    return isinstance(wrapper, MethodType) or hasattr(wrapper, "__signature__")
