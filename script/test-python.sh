@@ -1,22 +1,46 @@
 #!/bin/sh
 # Tests clients/python against a real server. With the argument "scenarios", it runs clients/scenarios
 # with all clients instead. Without Python 3.11 it is skipped, unless HOLDFAST_TEST_ALL is set. It
-# prefers Debian's Python, because some tests need Debian packages.
+# prefers Debian's Python, because some tests need Debian packages. HOLDFAST_TEST_PYTHON selects
+# another interpreter.
 set -eu
 
-# Since version 0.29, Uvicorn raises SIGTERM again after its shutdown, so Python's exit handlers do
-# not run. Debian's older version hides what that does to a scheduled job.
-test_current_uvicorn() {
+# run_tests PYTHON: run the client's tests. They mostly wait for other processes, so four files run
+# at a time, each with its own servers.
+run_tests() {
+	echo "clients/python: $("$1" --version)"
+	ls -S tests/test_*.py | python=$1 work=$work xargs -P 4 -n 1 sh -c '
+		name=$(basename "$0" .py)
+		status=0
+		"$python" -W error::ResourceWarning -m unittest "tests.$name" >"$work/$name.log" 2>&1 || status=1
+		cat "$work/$name.log"
+		exit $status'
+}
+
+# run_tests_in NAME PACKAGES...: run the tests in a new conda-forge environment. Unlike with Debian's
+# Python, a test skips itself if its library is missing.
+run_tests_in() (
+	prefix=$work/$1
+	shift
+	micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$@"
+	unset HOLDFAST_TEST_ALL
+	run_tests "$prefix/bin/python"
+)
+
+# Debian's versions hide faults. For example, Python defers annotations since 3.14. Since 0.29,
+# Uvicorn raises SIGTERM again after its shutdown, so Python's exit handlers do not run.
+test_current_versions() {
 	if ! command -v micromamba >/dev/null; then
-		echo "micromamba is missing, so the examples of schedule are not tested with a current Uvicorn"
+		echo "micromamba is missing, so clients/python is not tested with current versions of Python and the libraries"
 		return
 	fi
-	micromamba create --yes --quiet --prefix "$work/current" --override-channels --channel conda-forge --file tests/environment.yml
-	"$work/current/bin/python" -W error::ResourceWarning -m unittest tests.test_scheduler_example
+	run_tests_in newest python=3.15
+	run_tests_in libraries --file tests/environment.yml
 }
 
 python=/usr/bin/python3
 [ -x $python ] || python=python3
+python=${HOLDFAST_TEST_PYTHON:-$python}
 if ! $python -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
 	if [ -n "${HOLDFAST_TEST_ALL:-}" ]; then
 		echo "clients/python cannot be tested: Python 3.11 or later is missing" >&2
@@ -36,17 +60,9 @@ if [ "${1:-}" != scenarios ]; then
 		mypy
 		flake8 . ../scenarios ../../cmd/holdfast/testdata/migration ../../internal/test/faults/agent.py
 	fi
-	run="$python -W error::ResourceWarning -m unittest"
-	# The tests mostly wait for other processes, so run four files at a time, each with its own servers.
-	export run work
-	ls -S tests/test_*.py | xargs -P 4 -n 1 sh -c '
-		name=$(basename "$0" .py)
-		status=0
-		$run "tests.$name" >"$work/$name.log" 2>&1 || status=1
-		cat "$work/$name.log"
-		exit $status'
+	run_tests "$python"
 	if [ -n "${HOLDFAST_TEST_ALL:-}" ] && [ -z "${HOLDFAST_TEST_QUICK:-}" ]; then
-		test_current_uvicorn
+		test_current_versions
 	fi
 	exit
 fi

@@ -1,8 +1,19 @@
-# The versions with which `make test-all` repeats test_scheduler_example.py.
+# The current libraries with which `make test-all` repeats the tests. They require Python 3.14 instead
+# of 3.15. The Celery test runs only with Debian's Python.
 dependencies:
-  - python=3.13
+  - python=3.14
   - django=6.0.3
+  - eventlet=0.40.4
   - fastapi=0.109.2
   - gevent=25.9.1
-  - gunicorn=25.3.0
+  - gunicorn=25.1.0
+  - mysqlclient=2.2.8
+  - pip=26.2.1
+  - psycopg=3.3.3
+  - psycopg2=2.9.11
+  - pymysql=1.2.0
+  - setuptools=84.0.0
+  - sqlalchemy=2.0.54
   - uvicorn=0.54.0
+  - uvloop=0.22.1
+  - wheel=0.48.0
