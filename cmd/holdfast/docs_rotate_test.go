@@ -10,16 +10,17 @@ import (
 	"holdfast/internal/test/needs"
 )
 
+const rotationPage = "docs/rotate-secrets.md"
+
 // The page shows a cluster. This test changes its commands as it tells the owner of a single server to.
 func TestDocumentedRotationOnASingleServer(t *testing.T) {
 	needs.Integration(t)
 	t.Parallel()
-	const name = "docs/rotate-secrets.md"
-	p, err := parsePage(strings.NewReplacer("n{1,2,3}", "n1", "in api peers", "in api").Replace(readFile(t, name)))
+	p, err := parsePage(strings.NewReplacer("n{1,2,3}", "n1", "in api peers", "in api").Replace(readFile(t, rotationPage)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.path = name
+	p.path = rotationPage
 	for _, b := range p.blocks {
 		if b.hidden {
 			continue
@@ -34,5 +35,110 @@ func TestDocumentedRotationOnASingleServer(t *testing.T) {
 		b.text = slices.Compact(b.text) // only one server responds
 	}
 	p.blocks = slices.Insert(p.blocks, 0, &block{hidden: true, text: []string{"machines=1"}})
-	testPage(t, name, p)
+	testPage(t, rotationPage, p)
+}
+
+// rotation runs individual commands of the rotation page on the page's simulated cluster.
+type rotation struct {
+	*shell
+	steps []step // the commands that the reader sees
+}
+
+func newRotation(t *testing.T) *rotation {
+	t.Helper()
+	p, err := parsePage(readFile(t, rotationPage))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &rotation{shell: newShell(t, rotationPage)}
+	for _, b := range p.blocks {
+		if !b.hidden && b.isSession() {
+			r.steps = append(r.steps, b.steps()...)
+		}
+	}
+	r.runStep(p.blocks[0].steps()[0]) // simulate-machines.sh
+	return r
+}
+
+// find returns the first command of the page that contains text, and the command after it.
+func (r *rotation) find(text string) (command, next string) {
+	r.t.Helper()
+	i := slices.IndexFunc(r.steps[:len(r.steps)-1], func(s step) bool { return strings.Contains(s.command, text) })
+	if i < 0 {
+		r.t.Fatalf("%s has no command that contains %q", rotationPage, text)
+	}
+	return r.steps[i].command, r.steps[i+1].command
+}
+
+// expect runs command, and compares its output with want as if both were on the page.
+func (r *rotation) expect(command, want string) {
+	r.t.Helper()
+	r.runStep(step{command: command, answer: want})
+}
+
+// expectChecksums checks the number of distinct checksums that the page's comparison prints.
+func (r *rotation) expectChecksums(want string) {
+	r.t.Helper()
+	compare, _ := r.find("sha256sum")
+	r.expect(compare+" | sort -u | wc -l", want)
+}
+
+// check runs one of the page's hidden scripts.
+func (r *rotation) check(script string) {
+	r.t.Helper()
+	r.expect(`. "$SOURCE/cmd/holdfast/`+scriptDir+"/rotate-secrets/"+script+`" >/dev/null && echo done`, "done")
+}
+
+func TestDocumentedRotationResumesAfterAFailedCopy(t *testing.T) {
+	needs.Integration(t)
+	t.Parallel()
+	for unreachable, source := range map[string]string{"n1": "n2", "n3": "n1"} {
+		t.Run(unreachable, func(t *testing.T) {
+			t.Parallel()
+			r := newRotation(t)
+			for _, stage := range []struct{ command, check string }{
+				{"token new", "await-token.sh"},
+				{"token revoke", "check-token-replaced.sh"},
+			} {
+				change, copyFile := r.find(stage.command)
+				r.expect("unreachable="+unreachable, "")
+				if unreachable == "n1" {
+					r.expect(change, "ssh: n1: No route to host")
+				}
+				change = strings.ReplaceAll(change, "root@n1", "root@"+source)
+				r.expect(change, "")
+				r.expect(copyFile, "ssh: "+unreachable+": No route to host")
+				r.expect("unreachable=", "")
+				r.expectChecksums("2")
+
+				// A reader who repeats the change by mistake must not lose the new token.
+				r.expect(change, "holdfast: …billing…\n…")
+				r.expect(copyFile, "")
+				r.expectChecksums("1")
+				r.check(stage.check)
+			}
+			r.end()
+		})
+	}
+}
+
+func TestDocumentedRotationDetectsAMissedRevocation(t *testing.T) {
+	needs.Integration(t)
+	t.Parallel()
+	r := newRotation(t)
+	r.expectChecksums("1")
+	revoke, copyFile := r.find("token revoke")
+	r.expect(revoke, "")
+	r.expect("unreachable=n1; "+copyFile+"; unreachable=", "ssh: n1: No route to host")
+	r.expectChecksums("2")
+	list, _ := r.find("token ls")
+	r.expect(list+` | cut -f1 | grep -Eo '^n[123]|^billing$'`, "n1\nbilling\nn2\nn3")
+
+	// The next change starts from the file of n2, so the token ends up revoked on every server.
+	add, copyFile := r.find("token new")
+	r.expect(strings.ReplaceAll(add, "root@n1", "root@n2"), "")
+	r.expect(copyFile, "")
+	r.expectChecksums("1")
+	r.check("check-token-replaced.sh")
+	r.end()
 }

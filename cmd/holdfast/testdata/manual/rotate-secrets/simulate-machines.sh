@@ -6,7 +6,8 @@
 unset HOLDFAST_SERVER
 machines=${machines:-3}
 peer=127.0.0.1:7000
-apis='' peers='' token=''
+apis='' peers='' unreachable='' pids=()
+auth_file=yes
 
 # on_loopback runs a program with the test's addresses in place of the page's.
 on_loopback() {
@@ -18,20 +19,57 @@ on_loopback() {
 }
 holdfast() { on_loopback holdfast "$@"; }
 curl() { on_loopback curl "$@"; }
+
+# reachable ARGUMENTS fails if the arguments name the machine $unreachable.
+reachable() {
+	[[ $* != *"root@$unreachable."* ]] || { echo "ssh: $unreachable: No route to host" >&2 && false; }
+}
 ssh() {
+	reachable "$1" || return
 	local machine=${1#root@}
-	(cd "${machine%%.*}" && on_loopback "${@:2}")
+	machine=${machine%%.*}
+	shift
+	if [[ $* == 'systemctl restart holdfast' ]]; then
+		restart_server "${machine#n}"
+	else
+		(cd "$machine" && on_loopback "${@/#\/etc/etc}")
+	fi
 }
 scp() {
+	reachable "$@" || return
 	set -- "${@#root@}"
 	cp "${@/.locks.internal://}"
 }
+
+# start_server NUMBER FLAGS starts a machine's server, and waits until it is ready, as systemd does.
+start_server() {
+	local etc=n$1/etc/holdfast
+	local flags=(-H "127.0.0.$1" --data-dir "n$1/data" --tls-cert "$etc/server.pem"
+		--tls-key "$etc/server-key.pem" --tls-client-ca "$etc/client-ca.pem" "${@:2}")
+	[ "$auth_file" = no ] || flags+=(--auth-file "$etc/auth.json" --tls-client-auth optional)
+	if ((machines > 1)); then
+		flags+=(--node-id "n$1" --peer-addr "127.0.0.$1:${peer#*:}" --peer-cert "$etc/peer.pem"
+			--peer-key "$etc/peer-key.pem" --peer-ca "$etc/peer-ca.pem")
+	fi
+	rm -f "n$1.log"
+	(exec holdfast serve "${flags[@]}") >"n$1.log" 2>&1 &
+	pids[$1]=$!
+	servers=${pids[*]}
+	until grep -qs '"msg":"ready"' "n$1.log"; do
+		kill -0 $! || { cat "n$1.log" >&2 && return 1; }
+		sleep 0.1
+	done
+}
+restart_server() { kill "${pids[$1]}" && wait "${pids[$1]}" && start_server "$1"; }
 
 # until_all ADDRESSES COMMAND waits until the command succeeds with each address as $at.
 until_all() { for at in $1; do until eval "$2" 2>&1; do sleep 0.2; done; done; }
 
 # with_token NAME ARGUMENTS runs holdfast with the named access token against the server $at.
 with_token() { HOLDFAST_TOKEN_FILE=$1.token holdfast "${@:2}" --patience 30s --ca api/ca.pem --server "https://$at"; }
+
+# with_certificate NAME PATH requests PATH from the server $at with the client certificate NAME.pem.
+with_certificate() { curl --fail-with-body -iN --cacert api/ca.pem --cert "$1.pem" --key "$1-key.pem" "https://$at$2"; }
 
 (
 	umask 077
@@ -49,26 +87,17 @@ for i in $(seq "$machines"); do
 	mkdir -p "$etc"
 	cp auth.json api/server*.pem "$etc"
 	cp clients/ca.pem "$etc/client-ca.pem"
-	flags=(-H "127.0.0.$i" --data-dir "n$i/data" --auth-file "$etc/auth.json" --tls-cert "$etc/server.pem"
-		--tls-key "$etc/server-key.pem" --tls-client-ca "$etc/client-ca.pem" --tls-client-auth optional)
 	apis+=" 127.0.0.$i:$PORT"
 	if ((machines > 1)); then
 		cp api/ca.pem peers/peer*.pem "$etc"
 		cp peers/ca.pem "$etc/peer-ca.pem"
-		flags+=(--node-id "n$i" --peer-addr "127.0.0.$i:${peer#*:}" --peer-cert "$etc/peer.pem"
-			--peer-key "$etc/peer-key.pem" --peer-ca "$etc/peer-ca.pem")
 		peers+=" 127.0.0.$i:${peer#*:}"
 	fi
 	if ((i > 1)); then
-		flags+=(--join https://127.0.0.1:3000 --join-ca "$etc/ca.pem")
-		token=$(cat ops.token)
+		JOIN_TOKEN=$(cat ops.token) start_server "$i" --join https://127.0.0.1:3000 --join-ca "$etc/ca.pem"
+	else
+		start_server 1
 	fi
-	(JOIN_TOKEN=$token exec holdfast serve "${flags[@]}") >"n$i.log" 2>&1 &
-	servers="$servers $!"
-	until grep -s '"msg":"ready"' "n$i.log"; do
-		kill -0 $! || { cat "n$i.log" >&2 && break; }
-		sleep 0.1
-	done
 done
 ((machines > 1)) || rm -r auth.json peers
 
