@@ -29,7 +29,7 @@ holdfast cert ca --dir api
 holdfast cert server --dir api server 127.0.0.1 127.0.0.2 127.0.0.3
 holdfast cert ca --dir peers
 holdfast cert peer --dir peers peer 127.0.0.1 127.0.0.2 127.0.0.3
-grep -oE 'umask 077$|holdfast token new .*>.*' "$SOURCE/docs/high-availability.md" | sh
+grep -oE 'umask 077$|holdfast token new .*>.*\.token$' "$SOURCE/docs/high-availability.md" | sh
 cp auth.json api/ca.pem api/server*.pem peers/peer*.pem etc/holdfast
 cp peers/ca.pem etc/holdfast/peer-ca.pem
 export HOLDFAST_CA=api/ca.pem HOLDFAST_TOKEN=$(cat jobs.token)

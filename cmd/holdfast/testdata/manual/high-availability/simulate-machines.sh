@@ -9,6 +9,11 @@ here() {
 		s|hf_…|$(cat node.token)|"
 }
 scp() {
+	if [[ $1 == root@* ]]; then
+		local source=${1#root@}
+		cp "${source%%.*}${source#*:}" "$2"
+		return
+	fi
 	local target=${!#}
 	local node=${target#root@}
 	mkdir -p "${node%%.*}/etc" && cp "${@:1:$#-1}" "${node%%.*}${target#*:}"
