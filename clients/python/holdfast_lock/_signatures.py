@@ -56,8 +56,10 @@ def _without_annotations(
         copy.__dict__.update(function.__dict__)
         return copy
     call = inspect.getattr_static(type(function), "__call__", None)
-    imitates_function = hasattr(function, "__code__")
-    if isinstance(call, FunctionType) and not imitates_function:
+    # `inspect.signature` ignores the `__call__` of a descriptor, and of an
+    # object that imitates a function.
+    is_routine = inspect.isroutine(function) or hasattr(function, "__code__")
+    if isinstance(call, FunctionType) and not is_routine:
         return _without_annotations(MethodType(call, function), follow_wrapped)
     return function
 

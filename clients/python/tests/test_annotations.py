@@ -187,6 +187,17 @@ class AnnotationsTest(ScheduleCase):
         job = self.locks.hold(Key)(lambda user, number: self.held_keys())
         self.assertEqual(job("billing", 7), ["mail/7"])
 
+    def test_descriptor_has_no_signature_as_on_earlier_versions(self):
+        class Key:
+            def __get__(self, instance, owner):
+                return self
+
+            def __call__(self, second, first):
+                return f"mail/{first}/{second}"
+
+        job = self.locks.hold(Key())(lambda first, second: self.held_keys())
+        self.assertEqual(job(1, 2), ["mail/2/1"])
+
     def test_parameters_are_those_that_inspect_reports(self):
         def declared(a, /, *b, c=1, **d):
             pass
