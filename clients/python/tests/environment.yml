@@ -1,5 +1,6 @@
 # The current libraries with which `make test-all` repeats the tests. They require Python 3.14 instead
-# of 3.15. The Celery test runs only with Debian's Python.
+# of 3.15. Celery and mysqlclient are tested only with Debian's Python: conda-forge's mysqlclient
+# lacks the plugin for MariaDB's authentication.
 dependencies:
   - python=3.14
   - django=6.0.3
@@ -7,7 +8,6 @@ dependencies:
   - fastapi=0.109.2
   - gevent=25.9.1
   - gunicorn=25.1.0
-  - mysqlclient=2.2.8
   - pip=26.2.1
   - psycopg=3.3.3
   - psycopg2=2.9.11

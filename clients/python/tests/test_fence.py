@@ -256,7 +256,11 @@ class PostgresCase(FenceCase):
         for version, writes in (17, True), (27, False):
             expected = fence.RolledBack
             if writes:
-                expected = self.driver().OperationalError
+                # Only newer drivers report why the server disconnected.
+                expected = (
+                    self.driver().OperationalError,
+                    self.driver().errors.IdleInTransactionSessionTimeout,
+                )
             paused = self.connect()
             with self.assertRaises(expected):
                 with fence.transaction(

@@ -26,7 +26,9 @@ class CopiedGreenletTest(TestCase):
             text=True,
             timeout=90,
         )
-        return (result.stdout + result.stderr).splitlines()
+        lines = (result.stdout + result.stderr).splitlines()
+        # On Python 3.14, eventlet logs this before the client is imported.
+        return [line for line in lines if "were not greened" not in line]
 
     def test_copy_pauses_and_child_exits(self):
         for case in [
