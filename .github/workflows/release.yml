@@ -48,6 +48,7 @@ jobs:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0} # test-upgrade builds the previous release
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE/.git" # a test clones it
       - name: Tag the checkout for a rehearsal
         if: github.event_name == 'workflow_dispatch'
         run: git tag --force "v$(cat VERSION)"
