@@ -257,6 +257,8 @@ suite("fenced on PostgreSQL", { timeout: 120_000, skip }, () => {
 
   test("a released client does not keep its place in the pool if the work hangs", async (t) => {
     const pool = new pg.Pool({ ...postgres.settings, max: 1, connectionTimeoutMillis: 30_000 });
+    // PostgreSQL's idle timeout can arrive while the pool is closing the client. The pool then reports it.
+    pool.on("error", (error) => assert.equal(error.code, "25P03"));
     t.after(() => pool.end());
     await reset(pool);
     const client = await pool.connect();
