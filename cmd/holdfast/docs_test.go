@@ -216,12 +216,12 @@ var goEnvironment = sync.OnceValue(func() []string {
 })
 
 // npmEnvironment returns the variables that let npm, which "make release" runs, find the user's
-// registry and cache although HOME is a different directory.
+// registry, its CA and the cache although HOME is a different directory.
 func npmEnvironment() []string {
 	home := os.Getenv("HOME")
 	environment := []string{"npm_config_userconfig=" + filepath.Join(home, ".npmrc"), "npm_config_cache=" + filepath.Join(home, ".npm")}
 	for _, variable := range os.Environ() {
-		if strings.HasPrefix(strings.ToLower(variable), "npm_config_") {
+		if strings.HasPrefix(strings.ToLower(variable), "npm_config_") || strings.HasPrefix(variable, "NODE_EXTRA_CA_CERTS=") {
 			environment = append(environment, variable)
 		}
 	}
