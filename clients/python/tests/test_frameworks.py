@@ -173,10 +173,14 @@ print(counts[-1] - counts[0])
     @needs("gevent")
     def test_keeper_takes_only_a_stream_that_works_in_its_thread(self):
         program = """
-import sys, time
+import atexit, os, sys, time
 from gevent import monkey, socket
 if sys.argv[1] == "early":
     monkey.patch_all()
+else:
+    # After late patching, gevent 22 can crash the interpreter's finalization.
+    # This handler skips that stage, and runs after the client's handlers.
+    atexit.register(os._exit, 0)
 from holdfast_lock import Client, _keeper_stream, _registry
 _keeper_stream.IDLE = 600
 locks = Client()
