@@ -51,6 +51,7 @@ look() {
 	need "python3-fastapi python3-uvicorn" /usr/bin/python3 -c 'import fastapi, uvicorn'
 	need python3-psycopg2 /usr/bin/python3 -c 'import psycopg2'
 	need python3-psycopg /usr/bin/python3 -c 'import psycopg'
+	need python3-asyncpg /usr/bin/python3 -c 'import asyncpg'
 	need python3-pymysql /usr/bin/python3 -c 'import pymysql'
 	need python3-mysqldb /usr/bin/python3 -c 'import MySQLdb'
 	need python3-sqlalchemy /usr/bin/python3 -c 'import sqlalchemy'
