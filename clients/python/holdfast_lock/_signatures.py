@@ -6,6 +6,7 @@ even `Format.STRING` performs lazy imports, and it raises TypeError for some
 valid annotations, such as those with an f-string.
 """
 
+import contextlib
 import functools
 import inspect
 import sys
@@ -22,12 +23,16 @@ def signature_of(
 ) -> inspect.Signature:
     """Like `inspect.signature`, but the result may lack the annotations."""
     if sys.version_info >= (3, 14):
-        return inspect.signature(
-            _without_annotations(function, follow_wrapped),
-            follow_wrapped=follow_wrapped,
-            # This tolerates undefined names in the annotations that remain.
-            annotation_format=Format.FORWARDREF,
-        )
+        function = _without_annotations(function, follow_wrapped)
+        # FORWARDREF tolerates undefined names in the annotations that remain.
+        # If it fails, the call below raises the original error, so that no
+        # caller mistakes an undefined name for a missing signature.
+        with contextlib.suppress(TypeError, ValueError):
+            return inspect.signature(
+                function,
+                follow_wrapped=follow_wrapped,
+                annotation_format=Format.FORWARDREF,
+            )
     return inspect.signature(function, follow_wrapped=follow_wrapped)
 
 

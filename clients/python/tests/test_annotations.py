@@ -187,6 +187,14 @@ class AnnotationsTest(ScheduleCase):
         job = self.locks.hold(Key)(lambda user, number: self.held_keys())
         self.assertEqual(job("billing", 7), ["mail/7"])
 
+    def test_unreadable_class_is_an_error_instead_of_another_key(self):
+        class Key:
+            def __new__(cls, b: list[f"{LIMIT:d}"], a):  # noqa: F821
+                return f"mail/{a}/{b}"
+
+        with self.assertRaises(NameError):
+            self.locks.hold(Key)(lambda a, b: None)(1, 2)
+
     def test_descriptor_has_no_signature_as_on_earlier_versions(self):
         class Key:
             def __get__(self, instance, owner):
