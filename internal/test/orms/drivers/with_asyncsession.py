@@ -25,7 +25,10 @@ class HookedSession(AsyncSession):
 
 # SQLAlchemy 1.4, which Debian has, does not support psycopg 3.
 driver = "asyncpg" if __version__.startswith("1.") else "psycopg"
-engine = create_async_engine(f"postgresql+{driver}://")
+# The guide requires pool_pre_ping only for asyncpg.
+engine = create_async_engine(
+    f"postgresql+{driver}://", pool_pre_ping=driver == "asyncpg"
+)
 session = HookedSession(engine, expire_on_commit=False)
 transfer_in = example(Account)
 
