@@ -11,7 +11,7 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable
-from types import FunctionType, MethodType
+from types import CellType, FunctionType, MethodType
 from typing import Any
 
 if sys.version_info >= (3, 14):
@@ -23,7 +23,10 @@ def signature_of(
 ) -> inspect.Signature:
     """Like `inspect.signature`, but the result may lack the annotations."""
     if sys.version_info >= (3, 14):
-        function = _without_annotations(function, follow_wrapped)
+        # If the copy fails, read the original. Callers would mistake the error
+        # for a missing signature, and compute another key.
+        with contextlib.suppress(Exception):
+            function = _without_annotations(function, follow_wrapped)
         # FORWARDREF tolerates undefined names in the annotations that remain.
         # If it fails, the call below raises the original error, so that no
         # caller mistakes an undefined name for a missing signature.
@@ -53,9 +56,10 @@ def _without_annotations(
         inner = _without_annotations(function.func, follow_wrapped)
         return functools.partial(inner, *function.args, **function.keywords)
     if isinstance(function, FunctionType):
-        copy = FunctionType(
-            function.__code__, {}, closure=function.__closure__
-        )
+        # The copy is never called, so its cells can be empty. FunctionType
+        # would reject the cells of a closure that Nuitka has compiled.
+        cells = tuple(CellType() for _ in function.__code__.co_freevars)
+        copy = FunctionType(function.__code__, {}, closure=cells)
         copy.__defaults__ = function.__defaults__
         copy.__kwdefaults__ = function.__kwdefaults__
         copy.__dict__.update(function.__dict__)

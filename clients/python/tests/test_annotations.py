@@ -6,6 +6,7 @@ import inspect
 import itertools
 import sys
 import tempfile
+import types
 import unittest
 from pathlib import Path
 from unittest import mock
@@ -74,6 +75,38 @@ def define(annotation, body, prelude=""):
     program = PROGRAM.replace(": TYPE", f": {annotation}")
     exec(prelude + program.replace("-> TYPE", f"-> {annotation}"), names)
     return names["kinds"]
+
+
+class Compiled:
+    """Imitates a closure that Nuitka has compiled. It passes for a function,
+    but its cells have a type of their own."""
+
+    __slots__ = "function", "__dict__"
+    __class__ = types.FunctionType
+
+    def __init__(self, function):
+        self.function = function
+
+    def __call__(self, *args, **kwargs):
+        return self.function(*args, **kwargs)
+
+    def __getattr__(self, name):
+        return getattr(self.function, name)
+
+    @property
+    def __closure__(self):
+        return tuple(object() for _ in self.function.__closure__)
+
+
+class Uncopyable(Compiled):
+    """A compiled function whose code cannot become part of another one."""
+
+    @property
+    def __code__(self):
+        code = self.function.__code__
+        names = [name for name in dir(code) if name.startswith("co_")]
+        names = [name for name in names if name != "co_lnotab"]  # deprecated
+        return types.SimpleNamespace(**{n: getattr(code, n) for n in names})
 
 
 class ScheduleCase(TestCase):
@@ -205,6 +238,31 @@ class AnnotationsTest(ScheduleCase):
 
         job = self.locks.hold(Key())(lambda first, second: self.held_keys())
         self.assertEqual(job(1, 2), ["mail/2/1"])
+
+    def test_compiled_closure_gets_its_arguments_by_name(self):
+        prefix = "mail"
+
+        def send(tenant, number):
+            return self.held_keys()
+
+        def key(number, tenant):
+            return f"{prefix}/{tenant}/{number}"
+
+        for kind in Compiled, Uncopyable:
+            for name, job in (
+                ("function", self.locks.hold(key)(kind(send))),
+                ("key function", self.locks.hold(kind(key))(send)),
+            ):
+                with self.subTest(name, kind=kind.__name__):
+                    self.assertEqual(job("acme", 7), ["mail/acme/7"])
+
+    def test_annotations_of_a_compiled_closure_are_not_evaluated(self):
+        @self.locks.hold(lambda number, tenant: f"mail/{tenant}/{number}")
+        @Compiled
+        def send(tenant: "Tenant" | None, number):  # noqa: F821
+            return self.held_keys()
+
+        self.assertEqual(send("acme", 7), ["mail/acme/7"])
 
     def test_parameters_are_those_that_inspect_reports(self):
         def declared(a, /, *b, c=1, **d):
