@@ -7,7 +7,7 @@ import (
 )
 
 // Rule 4. An exclusive request for a key that the owner holds shared is an upgrade. It waits until
-// no other owner holds the key, and the owner keeps its shared hold in the meantime.
+// no other owner holds the key, and does not release the shared hold in the meantime.
 var upgrade = []testCase{
 	{"the only holder is upgraded at once, with a new version", upgradeAlone},
 	{"an upgrade keeps the longer exp, and the note unless it brings a new one", upgradeKeeps},
