@@ -1,8 +1,8 @@
 import { settled } from "./abort.js";
 import { nextBackoff } from "./caller.js";
-import { elapsed, now, sleep } from "./clock.js";
+import { elapsed, now, sleep, type Instant } from "./clock.js";
 import { HoldfastError } from "./error.js";
-import { hopelessErrors } from "./failure.js";
+import { hopelessErrors, isOutage } from "./failure.js";
 import { events, type OpenEvents } from "./events.js";
 import type { Hold } from "./hold.js";
 import { runWithin } from "./nested.js";
@@ -33,6 +33,9 @@ const shortLeadership = 2_000;
 // lead warns when its work has returned within briefWork ms in briefTerms consecutive terms.
 const briefWork = 100;
 const briefTerms = 3;
+
+/** The shortest time between two of lead's warnings about an outage, in ms. */
+const warningInterval = 60_000;
 
 /** Lets several candidates for a key lead one after the other. An Election is one candidate. */
 export class Election {
@@ -113,12 +116,14 @@ export class Election {
    * Campaigns, runs work while the candidate leads, and campaigns again, also after the servers were unreachable. The signal
    * that work is given is aborted when the leadership ends; the next campaign begins when work has returned. When work returns
    * earlier, the candidate resigns. So work should last until its signal is aborted: if it returns immediately, all candidates
-   * run it again and again, and a warning says so.
+   * run it again and again, and a warning says so. While the servers are unavailable or overloaded, `lead` logs a warning at
+   * most once a minute.
    *
    * It rejects with the reason of its own signal; with the error of work, if work fails while it leads; and with a refusal
    * that a repetition would not change, such as `forbidden`, or an unknown certificate. One Election can run one `lead` at a time.
    */
   async lead(work: (signal: AbortSignal, token: Token) => unknown, { signal }: CallOptions = {}): Promise<never> {
+    let warned: Instant | undefined;
     for (let backoff = 0; ; ) {
       const began = now();
       try {
@@ -127,6 +132,10 @@ export class Election {
       } catch (error) {
         signal?.throwIfAborted();
         if (!isTemporary(error)) throw error instanceof WorkFailed ? error.cause : error;
+        if (isOutage(error) && (!warned || elapsed(warned) >= warningInterval)) {
+          warned = now();
+          warn(`the candidate for key ${JSON.stringify(this.#key)} is retrying after an error of the lock service: ${String(error)}`);
+        }
       }
       signal?.throwIfAborted();
       backoff = elapsed(began) > shortLeadership ? 0 : nextBackoff(backoff);
