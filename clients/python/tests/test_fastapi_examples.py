@@ -94,7 +94,7 @@ class FastAPIExamplesTest(TestCase):
     def test_leader_survives_the_errors_that_it_catches(self):
         code = replace(self.election("failing"), "print(", "1 / 0 or print(")
         _, _, log = self.serve(code)
-        eventually(lambda: log.read_text().count("cannot start") >= 2, 60)
+        eventually(lambda: log.read_text().count("cannot run") >= 2, 60)
         self.assertTrue(self.locks.check("failing"))
 
     def test_service_logs_that_it_is_no_longer_a_candidate(self):

@@ -93,11 +93,6 @@ class ProgramsTest(TestCase):
     def test_election_examples_lead_until_sigterm(self):
         elections = [p for p in PROGRAMS if ".lead(" in p[0] and p[1]]
         self.assertTrue(elections)
-        # python.md tells a leader with background work to wait without a
-        # timeout.
-        code, output = elections[0]
-        self.assertIn("lost.wait(timeout=1)", code)
-        elections.append((code.replace("(timeout=1)", "()"), output))
         log = self.directory / "log"
         for code, output in elections:
             with self.subTest(code=code), log.open("w") as file:

@@ -1,0 +1,151 @@
+"""The manual's leaders with background work. Each example runs as printed,
+with a step that reports its progress in the place for the reader's work."""
+
+import os
+import re
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from pathlib import Path
+
+from holdfast_lock import Client
+
+from .harness import SOURCE, Server, eventually, is_tested
+from .test_fastapi_examples import SERVE, USE_LIFESPAN, replace
+from .test_frameworks import example
+
+# A step runs until the example tells it to stop, and then keeps working until
+# the file "finish" exists. If `error` is set, the asynchronous step raises it
+# instead of its cancellation, as a library does if its cleanup fails.
+STEPS = """
+import asyncio, os, time
+
+def record(event):
+    with open("events", "a") as file:
+        print(event, file=file)
+
+def step(stop):
+    record("start")
+    stop.wait()
+    record("stopping")
+    while not os.path.exists("finish"):
+        time.sleep(0.05)
+    record("end")
+
+async def async_step(error):
+    record("start")
+    try:
+        await asyncio.Event().wait()
+    except asyncio.CancelledError as cancellation:
+        record("stopping")
+        while not os.path.exists("finish"):
+            await asyncio.sleep(0.05)
+        record("end")
+        raise error or cancellation
+"""
+
+
+def with_thread():
+    return replace(example("thread.join()"), "pass  #", "step(stop)  #")
+
+
+def with_tasks(error=None):
+    placeholder = 'print("leading with fencing token", fencing_token)'
+    step = f"{placeholder}; await async_step({error!r})"
+    code = replace(example("lifespan="), placeholder, step)
+    return code + USE_LIFESPAN + SERVE
+
+
+class Election(ExitStack):
+    """A server with a working leader and a waiting candidate."""
+
+    def start(self, code):
+        self.directory = Path(
+            self.enter_context(tempfile.TemporaryDirectory())
+        )
+        (self.directory / "events").touch()
+        self.server = Server("--data-dir", "data")
+        self.callback(self.server.remove)
+        self.locks = Client(self.server.url, patience=60)
+        self.leader = self.start_candidate(code)
+        eventually(self.events, 60)
+        self.start_candidate(code)
+        eventually(self.has_waiter, 60)
+
+    def start_candidate(self, code):
+        with (
+            socket.create_server(("127.0.0.1", 0)) as listener,
+            (self.directory / "log").open("a") as log,
+        ):
+            fd = listener.fileno()
+            process = subprocess.Popen(
+                [sys.executable, "-u", "-c", STEPS + code, str(fd)],
+                cwd=self.directory,
+                env={
+                    **os.environ,
+                    "HOLDFAST_SERVER": self.server.url,
+                    "PYTHONPATH": str(SOURCE),
+                },
+                pass_fds=[fd],
+                stdout=log,
+                stderr=log,
+            )
+        self.callback(process.wait)
+        self.callback(process.kill)
+        return process
+
+    def events(self):
+        return (self.directory / "events").read_text().splitlines()
+
+    def has_waiter(self):
+        return bool(self.locks.get("scheduler").waiters)
+
+    def send_sigterm(self):
+        self.leader.terminate()
+        eventually(lambda: len(self.events()) > 1, 60)
+
+    def lose_leadership(self):
+        """Keeps the server down until the leader has noticed the loss."""
+        self.server.kill()
+        eventually(lambda: len(self.events()) > 1, 60)
+        self.server.start()
+        eventually(lambda: self.has_waiter() or len(self.events()) > 2, 60)
+
+
+def hand_over(code, fault):
+    """Returns the events of a handover, and the candidates' output."""
+    with Election() as election:
+        election.start(code)
+        fault(election)
+        # A candidate that is elected too early needs time to show it.
+        time.sleep(2)
+        (election.directory / "finish").touch()
+        eventually(lambda: len(election.events()) >= 4, 60)
+        return election.events(), (election.directory / "log").read_text()
+
+
+class LeaderExamplesTest(unittest.TestCase):
+    def test_work_ends_before_the_next_leader_starts(self):
+        cases = {
+            "thread, SIGTERM": (with_thread(), Election.send_sigterm),
+            "thread, outage": (with_thread(), Election.lose_leadership),
+        }
+        if is_tested("fastapi") and is_tested("uvicorn"):
+            failing = with_tasks(OSError("the cleanup failed"))
+            cases["tasks, SIGTERM"] = with_tasks(), Election.send_sigterm
+            cases["tasks, outage"] = failing, Election.lose_leadership
+        # The cases run at the same time, because an outage lasts for a TTL.
+        with ThreadPoolExecutor(len(cases)) as pool:
+            results = [pool.submit(hand_over, *c) for c in cases.values()]
+        for name, result in zip(cases, results):
+            with self.subTest(name):
+                events, log = result.result()
+                expected = ["start", "stopping", "end", "start"]
+                self.assertEqual(events, expected, log)
+                tokens = set(re.findall(r"fencing token (\d+)", log))
+                self.assertEqual(len(tokens), 2, f"expected two terms: {log}")
