@@ -1,6 +1,7 @@
 """Jobs that are done once."""
 
 import asyncio
+import functools
 import json
 import os
 import pickle
@@ -347,6 +348,23 @@ class DecoratorTest(OnceCase):
         results = [send(1), send(2, copy=True), send(1), send(number=2)]
         self.assertEqual(results, ["invoice 1", "invoice 2", None, None])
         self.assertEqual(self.runs, [1, 2])
+
+    def test_key_is_right_below_a_decorator_that_supplies_an_argument(self):
+        def with_session(function):
+            @functools.wraps(function)
+            def wrapper(*args, **kwargs):
+                return function("session", *args, **kwargs)
+
+            return wrapper
+
+        @with_session
+        @self.locks.once(lambda number: f"letter/{number}", done=60)
+        def send(session, number, language="en"):
+            self.runs.append((number, self.locks.check(f"letter/{number}")))
+
+        for number in 7, 8, 7:
+            send(number, "de")
+        self.assertEqual(self.runs, [(7, True), (8, True)])
 
     def test_block_needs_the_key_itself(self):
         with self.assertRaisesRegex(TypeError, "must be a str for a block"):
