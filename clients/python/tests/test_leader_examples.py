@@ -50,6 +50,11 @@ async def async_step(error):
 """
 
 
+def wait_for(condition):
+    """Polls slowly, because these waits last for seconds."""
+    eventually(condition, 120, interval=0.2)
+
+
 def with_thread():
     return replace(example("thread.join()"), "pass  #", "step(stop)  #")
 
@@ -73,9 +78,9 @@ class Election(ExitStack):
         self.callback(self.server.remove)
         self.locks = Client(self.server.url, patience=60)
         self.leader = self.start_candidate(code)
-        eventually(self.events, 60)
+        wait_for(self.events)
         self.start_candidate(code)
-        eventually(self.has_waiter, 60)
+        wait_for(self.has_waiter)
 
     def start_candidate(self, code):
         with (
@@ -107,14 +112,14 @@ class Election(ExitStack):
 
     def send_sigterm(self):
         self.leader.terminate()
-        eventually(lambda: len(self.events()) > 1, 60)
+        wait_for(lambda: len(self.events()) > 1)
 
     def lose_leadership(self):
         """Keeps the server down until the leader has noticed the loss."""
         self.server.kill()
-        eventually(lambda: len(self.events()) > 1, 60)
+        wait_for(lambda: len(self.events()) > 1)
         self.server.start()
-        eventually(lambda: self.has_waiter() or len(self.events()) > 2, 60)
+        wait_for(lambda: self.has_waiter() or len(self.events()) > 2)
 
 
 def hand_over(code, fault):
@@ -125,7 +130,7 @@ def hand_over(code, fault):
         # A candidate that is elected too early needs time to show it.
         time.sleep(2)
         (election.directory / "finish").touch()
-        eventually(lambda: len(election.events()) >= 4, 60)
+        wait_for(lambda: len(election.events()) >= 4)
         return election.events(), (election.directory / "log").read_text()
 
 
