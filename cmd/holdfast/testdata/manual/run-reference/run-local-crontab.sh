@@ -1,3 +1,3 @@
 sed -n 's|^[^ ]* [^ ]* \* \* \* ||; s|/opt/[a-z]*.sh|./report.sh|p' local.crontab >jobs
-[ "$(sh jobs)" = "$(printf 'reporting\nreporting')" ]
-holdfast run --local -k database -- sh -c 'head -1 jobs | env -u HOLDFAST_LOCAL sh >skipped 2>&1 && [ ! -s skipped ]'
+[ "$(sh jobs)" = "$(printf 'reporting\nreporting')" ] &&
+	holdfast run --local -k database -- sh -c 'head -1 jobs | env -u HOLDFAST_LOCAL sh >skipped 2>&1 && [ ! -s skipped ]'
