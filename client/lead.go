@@ -13,6 +13,9 @@ import (
 	"holdfast/internal/platform/timing"
 )
 
+// leadLogInterval is the shortest time between two warnings about a failed campaign.
+const leadLogInterval = time.Minute
+
 // Lead campaigns in a loop and runs work whenever the candidate is elected. It keeps campaigning
 // through server outages. The context passed to work is canceled when the leadership ends, and the
 // next campaign starts once work has returned. If work returns first, the candidate resigns. The
@@ -20,7 +23,11 @@ import (
 //
 // work should block until its context is done. If it returns immediately, for example after
 // starting a goroutine, all candidates run it over and over, and Lead logs a warning with
-// [slog.Default].
+// [slog.Default]. If work starts goroutines, it must pass them its context and wait for them to
+// finish, because the next leader can start as soon as work returns.
+//
+// If a campaign fails because the servers are unreachable or overloaded for longer than [Patience],
+// Lead logs a warning, at most once a minute.
 //
 // Lead returns the cause of ctx when ctx is done. It also returns if work fails while the candidate
 // leads, or on an error that campaigning again cannot fix, such as CodeForbidden or an untrusted
@@ -28,6 +35,7 @@ import (
 func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, token holdfast.Token) error) error {
 	work = e.warnIfBrief(work)
 	var backoff time.Duration
+	var logged *clock.Instant
 	for {
 		began := clock.Now()
 		req := e.client.newHoldRequest(holdfast.Keys(e.key), e.options)
@@ -44,6 +52,11 @@ func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, toke
 		}
 		if !mayCampaignAgain(err) || e.last() == nil && rpc.IsPermanent(err) {
 			return err
+		}
+		failed := err != nil && holdfast.ErrorCode(err) != holdfast.CodeLocked
+		if failed && (logged == nil || logged.Elapsed() >= leadLogInterval) {
+			logged = new(clock.Now())
+			slog.WarnContext(ctx, "a candidate is retrying after an error of the lock service", "key", e.key, "err", err)
 		}
 		backoff = rpc.NextBackoff(backoff)
 		if began.Elapsed() > rpc.MaxBackoff {

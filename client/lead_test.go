@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +14,7 @@ import (
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/test/logtest"
 )
 
 func TestLeadCampaignsUntilItsContextEnds(t *testing.T) {
@@ -90,4 +94,94 @@ func TestLeadWarnsOnceAboutWorkThatReturnsImmediately(t *testing.T) {
 			}
 		})
 	}
+}
+
+// leadWarnings runs a candidate that must not be elected, and stops it after d. It returns the
+// lines that were logged at the default level.
+func leadWarnings(t *testing.T, election *client.Election, d time.Duration) []string {
+	t.Helper()
+	recordLog(t, &logRecorder{}) // restores the default logger when the test ends
+	var log logtest.Log
+	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	time.AfterFunc(d, cancel)
+	err := election.Lead(ctx, func(context.Context, holdfast.Token) error { return errors.New("elected") })
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("Lead: %v; want the error of its context", err)
+	}
+	return slices.Collect(strings.Lines(log.String()))
+}
+
+func TestLeadWarnsAtMostOnceAMinuteWhileNoServerIsReachable(t *testing.T) {
+	const outage = 4 * time.Minute
+	faults := map[string]struct {
+		connect func(t *testing.T, w *world) *client.Client
+		reason  string
+	}{
+		"closed port": {func(t *testing.T, w *world) *client.Client { return w.network.client(t, "wrong") }, "refused"},
+		"unresolvable name": {func(t *testing.T, w *world) *client.Client {
+			dial := func(context.Context, string, string) (net.Conn, error) {
+				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no such host", Name: "wrong", IsNotFound: true}}
+			}
+			return connectWith(t, client.Options{Transport: &http.Transport{DialContext: dial}}, "wrong")
+		}, "no such host"},
+		"silent server": {func(t *testing.T, w *world) *client.Client {
+			w.network.standStill("one")
+			return w.client
+		}, "one does not answer"},
+		"server that falls silent during the wait": {func(t *testing.T, w *world) *client.Client {
+			if _, err := w.store.Lock(t.Context(), holdfast.LockRequest{UID: "leader", Keys: holdfast.Keys("x"), Exp: time.Hour}); err != nil {
+				t.Fatal(err)
+			}
+			time.AfterFunc(500*time.Millisecond, func() { w.network.standStill("one") })
+			return w.client
+		}, "one does not answer"},
+	}
+	for name, fault := range faults {
+		for wait, options := range map[string][]client.Option{"default wait": nil, "short wait": {client.Wait(time.Second)}} {
+			t.Run(name+", "+wait, func(t *testing.T) {
+				inVirtualTime(t, func(t *testing.T, w *world) {
+					last := time.Now()
+					warnings := leadWarnings(t, fault.connect(t, w).Election("x", options...), outage)
+					if len(warnings) < 3 {
+						t.Errorf("got %d warnings in %v, want at least 3: %q", len(warnings), outage, warnings)
+					}
+					for i, line := range warnings {
+						stamp, rest, _ := strings.Cut(strings.TrimPrefix(line, "time="), " ")
+						if !strings.HasPrefix(rest, "level=WARN") || !strings.Contains(rest, "key=x err=") || !strings.Contains(rest, fault.reason) {
+							t.Errorf("got %q, want a warning with the key and %q", line, fault.reason)
+						}
+						at, err := time.Parse(time.RFC3339, stamp)
+						if err != nil {
+							t.Fatal(err)
+						}
+						if gap := at.Sub(last); i == 0 && gap > time.Minute || i > 0 && gap < time.Minute {
+							t.Errorf("warning %d came after %v, want the first within a minute and then at most one a minute", i, gap)
+						}
+						last = at
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestLeadIsQuietWhileAnotherCandidateLeads(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		w.hold()
+		for _, options := range [][]client.Option{nil, {client.Wait(time.Second)}, {client.Wait(0)}} {
+			if warnings := leadWarnings(t, w.client.Election("x", options...), 3*time.Minute); len(warnings) > 0 {
+				t.Errorf("a standby logged %q, want nothing", warnings)
+			}
+		}
+	})
+}
+
+func TestLeadIsQuietWhenItIsStoppedDuringACampaign(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		if warnings := leadWarnings(t, w.network.client(t, "wrong").Election("x"), defaultPatience/2); len(warnings) > 0 {
+			t.Errorf("a stopped candidate logged %q, want nothing", warnings)
+		}
+	})
 }
