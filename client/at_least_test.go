@@ -3,6 +3,9 @@ package client_test
 import (
 	"context"
 	"errors"
+	"os"
+	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -48,6 +51,36 @@ func TestShortJobRunsOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The test takes the options from the guide's description of AtLeast, so it adds none that a reader
+// would omit.
+func TestGuideNamesTheOptionsThatPreventARepeatedRun(t *testing.T) {
+	page, err := os.ReadFile("../docs/go.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	row := regexp.MustCompile("(?m)^\\| `client.AtLeast.*").FindString(string(page))
+	options := []client.Option{client.AtLeast(30 * time.Second)}
+	if strings.Contains(row, "`client.Wait(0)`") {
+		options = append(options, client.Wait(0))
+	}
+	inVirtualTime(t, func(t *testing.T, w *world) {
+		runs := 0
+		for range 3 {
+			err := w.network.client(t, "one").Do(t.Context(), holdfast.Keys("x"), func(context.Context, []holdfast.Token) error {
+				runs++
+				return nil
+			}, options...)
+			if err != nil && holdfast.ErrorCode(err) != holdfast.CodeLocked {
+				t.Error(err)
+			}
+			time.Sleep(2 * time.Second) // the next machine's clock is this much slower
+		}
+		if runs != 1 {
+			t.Errorf("the job ran %d times with the options in %q; want once", runs, row)
+		}
+	})
 }
 
 func TestKeyIsFreeWhenItsTimeHasPassed(t *testing.T) {

@@ -290,3 +290,17 @@ func TestAnswerIsAbortedWhenTheGateFailsAfterIt(t *testing.T) {
 		t.Error("the request did not reach the handler")
 	}
 }
+
+// The former owner's write arrives between the new owner's read and its write.
+func TestReadWithATokenRejectsTheFormerOwnersWrite(t *testing.T) {
+	gate := new(fence.Guard)
+	var reads, writes next
+	reader, writer := &fence.Handler{Gate: gate, Next: &reads}, &fence.Handler{Gate: gate, Next: &writes}
+	read := show(holdfast.Token{Key: "invoice/2031", Version: 18})
+	read.Method = http.MethodGet
+	serve(reader, read)
+	response := serve(writer, show(holdfast.Token{Key: "invoice/2031", Version: 17}))
+	if response.StatusCode != http.StatusConflict || reads != 1 || writes != 0 {
+		t.Errorf("got status %d, %d reads and %d writes; want 409, 1 and 0", response.StatusCode, reads, writes)
+	}
+}

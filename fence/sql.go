@@ -18,6 +18,11 @@ import (
 // other rows and tables as they were before the previous owner's write; use [DoTx] if it needs
 // them.
 //
+// If you read the row to compute the arguments, record the token with Exec before the read.
+// Otherwise a former owner can write after the read, and its change is then overwritten:
+//
+//	UPDATE invoice SET version = $1 WHERE id = $2 AND version <= $1
+//
 // Inside a transaction, newer owners wait for the row until the transaction ends. If the process
 // may be paused, set idle_in_transaction_session_timeout on PostgreSQL, as [CheckTx] does.
 //

@@ -8,6 +8,9 @@ anna, ben = lock("--exp", "50ms"), lock("--exp", "1m", "-w", "10s")  # the first
 assert db.execute(show, {"version": ben}).rowcount == 1
 assert db.execute(write, {"version": anna, "total": 17}).rowcount == 0
 assert db.execute(write, {"version": ben, "total": 18}).rowcount == 1
+db.execute("UPDATE invoice SET total = 0, version = 0")  # start again, with programs that only write
+assert db.execute(write, {"version": ben, "total": 18}).rowcount == 1
+assert db.execute(write, {"version": anna, "total": 17}).rowcount == 0
 print("one writer")
 end
 python3 invoice.py 2>&1 | grep 'one writer'

@@ -1,0 +1,60 @@
+package docs_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"holdfast"
+	"holdfast/holdfasttest"
+	"holdfast/internal/test/bubble"
+)
+
+// checkHandover runs the leader example with goroutines that need a moment to stop, and then calls
+// fault. It fails the test if the next leader is elected while one of them is running.
+func checkHandover(ctx context.Context, t *testing.T, server *holdfasttest.Server, fault func()) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var running atomic.Int32
+	started := make(chan struct{}, 2)
+	worker := func(ctx context.Context, _ uint64) {
+		running.Add(1)
+		defer running.Add(-1)
+		started <- struct{}{}
+		<-ctx.Done()
+		time.Sleep(200 * time.Millisecond) // finishes its current task
+	}
+	election := server.Client().Election("scheduler")
+	stopped := make(chan error, 1)
+	go func() { stopped <- leadWithGoroutines(ctx, election, worker, worker) }()
+	<-started
+	<-started
+
+	fault()
+	next := holdfast.LockRequest{UID: "next", Keys: holdfast.Keys("scheduler"), Exp: time.Hour, Wait: time.Minute}
+	if _, err := server.Lock(t.Context(), next); err != nil {
+		t.Errorf("the next leader was not elected: %v", err)
+	}
+	if got := running.Load(); got != 0 {
+		t.Errorf("%d goroutines of the former leader were running at the handover, want 0", got)
+	}
+	cancel()
+	if err := <-stopped; !errors.Is(err, context.Canceled) {
+		t.Errorf("Lead: %v; want the error of its context", err)
+	}
+}
+
+func TestLeaderExampleStopsItsGoroutinesBeforeTheHandoverOnLoss(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server := holdfasttest.Start(t)
+		checkHandover(t.Context(), t, server, func() {
+			server.GoAway()
+			// The servers return after the client has reported the loss, at 9/10 of the TTL, so the
+			// former leader's unlock reaches them.
+			time.AfterFunc(9*time.Second+time.Millisecond, server.ComeBack)
+		})
+	})
+}
