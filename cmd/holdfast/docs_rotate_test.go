@@ -16,7 +16,8 @@ const rotationPage = "docs/rotate-secrets.md"
 func TestDocumentedRotationOnASingleServer(t *testing.T) {
 	needs.Integration(t)
 	t.Parallel()
-	p, err := parsePage(strings.NewReplacer("n{1,2,3}", "n1", "in api peers", "in api").Replace(readFile(t, rotationPage)))
+	single := strings.NewReplacer("n{1,2,3}", "n1", "    restarted n3.locks.internal\n", "", "in api peers", "in api")
+	p, err := parsePage(single.Replace(readFile(t, rotationPage)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,5 +141,49 @@ func TestDocumentedRotationDetectsAMissedRevocation(t *testing.T) {
 	r.expect(copyFile, "")
 	r.expectChecksums("1")
 	r.check("check-token-replaced.sh")
+	r.end()
+}
+
+// The page's loop must not stop a second node while one is out of the cluster, because the cluster
+// would lose its quorum.
+func TestDocumentedRestartStopsAtANodeThatCannotRejoin(t *testing.T) {
+	needs.Integration(t)
+	needs.Program(t, "curl", "curl")
+	t.Parallel()
+	r := newRotation(t)
+	r.expect("ln -s clients clients-2027", "") // the servers trust this CA already
+
+	// The time limits are shorter than on the page, but only after the fault.
+	allReady, loop := r.find("all_ready()")
+	for printed, variable := range map[string]string{"--max-time 5": "--max-time $limit", "--retry 60": "--retry $retries"} {
+		if !strings.Contains(allReady, printed) {
+			t.Fatalf("got %q, want a command with %q", allReady, printed)
+		}
+		allReady = strings.Replace(allReady, printed, variable, 1)
+	}
+	r.expect("limit=5 retries=60; "+allReady, "")
+
+	// Node n2 comes back with a peer certificate that the other nodes reject.
+	r.expect(`(umask 077 && holdfast cert ca --dir other && holdfast cert peer --dir other peer 127.0.0.2) >/dev/null
+		restart_server() {
+			echo "n$1" >>restarts
+			stop_server "$1" || return
+			if [ "$1" = 2 ]; then
+				cp other/peer*.pem n2/etc/holdfast && cp other/ca.pem n2/etc/holdfast/peer-ca.pem
+				retries=1
+			fi
+			start_server "$1"
+		}`, "")
+	r.expect(loop, "…\nSTOPPED at n2.locks.internal")
+	r.expect("cat restarts", "n1\nn2")
+
+	// A reader who runs the loop again too early restarts nothing, even if n2 no longer responds.
+	r.expect("retries=0; "+loop, "…\nSTOPPED at n1.locks.internal")
+	r.expect(`limit=0.5; kill -STOP "${pids[2]}"`, "")
+	r.expect(loop, "…\nSTOPPED at n1.locks.internal")
+	r.expect(`kill -CONT "${pids[2]}"; cat restarts`, "n1\nn2")
+
+	// The other two nodes still have a quorum, and the lock.
+	r.expect("at=127.0.0.3:3000 with_token ops ls | grep -o invoice/2031", "invoice/2031")
 	r.end()
 }

@@ -41,7 +41,9 @@ scp() {
 	cp "${@/.locks.internal://}"
 }
 
-# start_server NUMBER FLAGS starts a machine's server, and waits until it is ready, as systemd does.
+# start_server NUMBER FLAGS starts a machine's server. Like systemctl, it returns when the server has
+# sent READY=1, which a node does before it has rejoined its cluster. The server's next step is to
+# log whether it is ready.
 start_server() {
 	local etc=n$1/etc/holdfast
 	local flags=(-H "127.0.0.$1" --data-dir "n$1/data" --tls-cert "$etc/server.pem"
@@ -55,12 +57,18 @@ start_server() {
 	(exec holdfast serve "${flags[@]}") >"n$1.log" 2>&1 &
 	pids[$1]=$!
 	servers=${pids[*]}
-	until grep -qs '"msg":"ready"' "n$1.log"; do
-		kill -0 $! || { cat "n$1.log" >&2 && return 1; }
-		sleep 0.1
+	await_log "$1" '(not )?ready'
+}
+stop_server() { kill "${pids[$1]}" && wait "${pids[$1]}"; }
+restart_server() { stop_server "$1" && start_server "$1"; }
+
+# await_log NUMBER PATTERN waits until a machine's server logs a matching message, and fails if it exits.
+await_log() {
+	until grep -Eqs "\"msg\":\"$2\"" "n$1.log"; do
+		kill -0 "${pids[$1]}" || { cat "n$1.log" >&2 && return 1; }
+		sleep 0.02
 	done
 }
-restart_server() { kill "${pids[$1]}" && wait "${pids[$1]}" && start_server "$1"; }
 
 # until_all ADDRESSES COMMAND waits until the command succeeds with each address as $at.
 until_all() { for at in $1; do until eval "$2" 2>&1; do sleep 0.2; done; done; }
@@ -98,6 +106,7 @@ for i in $(seq "$machines"); do
 	else
 		start_server 1
 	fi
+	await_log "$i" ready
 done
 ((machines > 1)) || rm -r auth.json peers
 
