@@ -48,5 +48,5 @@ kill -9 $!
 wait $! 2>&1
 servers=${servers% *}
 umask 022
-rm -r n2 && mkdir -p n2/etc
+mv n2 old-n2 && mkdir -p n2/etc
 until holdfast cluster 2>&1 | grep -E '^n[13]\s+leader'; do sleep 0.1; done
