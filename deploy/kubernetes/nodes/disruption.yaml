@@ -1,4 +1,5 @@
-# Quorum requires two of the three nodes, so allow only one eviction at a time.
+# Quorum requires two of the three nodes, so allow only one eviction at a time. The budget does not
+# restrain a rollout; see docs/kubernetes.md#upgrade.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -30,7 +30,8 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       # Put each pod on a different machine if there are enough machines, so that one machine
-      # failure does not take down two of the three nodes.
+      # failure does not take down two of the three nodes. This applies only when a pod is
+      # scheduled; see docs/kubernetes.md#drain-a-machine.
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
