@@ -29,9 +29,10 @@ type Verify struct {
 }
 
 func (Verify) Help() string {
-	return `Checks that no key ever had two conflicting owners, that fencing tokens never
-decreased, and that no waiting request was overtaken. Each violation is printed with
-its time. If any violation is found, the exit status is 78.
+	return `Checks the recorded events for two conflicting owners of a key, a decreasing fencing
+token, and an overtaken request. It cannot see a second owner of a lock that the store
+has lost. Each violation is printed with its time. If any violation is found, the exit
+status is 78.
 
 The output also lists what could not be checked. Missing events can make correct
 behavior look like a violation. A violation is therefore reported only if the missing
