@@ -15,8 +15,8 @@ import (
 
 // With --collapse, overlapping runs for the same key are merged: one executes its command, one
 // waits, and all others exit. The waiting run announces itself by locking KEY/next, and releases
-// that key just before its command starts. A run that finds KEY/next locked can safely exit,
-// because the waiting run's command has yet to start and will do the same work.
+// that key just before its command starts. A run that finds KEY/next locked exits, because the
+// waiting run's command has yet to start and is expected to do the same work.
 
 func (c *Command) nextKey() string { return c.Key[0] + "/next" }
 
