@@ -21,7 +21,8 @@ from .test_frameworks import example
 
 # A step runs until the example tells it to stop, and then keeps working until
 # the file "finish" exists. If `error` is set, the asynchronous step raises it
-# instead of its cancellation, as a library does if its cleanup fails.
+# instead of its cancellation, as a library does if its cleanup fails. A
+# thread's first step fails, which the leader must survive.
 STEPS = """
 import asyncio, os, time
 
@@ -30,6 +31,9 @@ def record(event):
         print(event, file=file)
 
 def step(stop):
+    if not os.path.exists("failed"):
+        open("failed", "w").close()
+        raise OSError("the first step failed")
     record("start")
     stop.wait()
     record("stopping")
