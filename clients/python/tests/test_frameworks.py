@@ -173,8 +173,8 @@ from gevent import monkey, socket
 if sys.argv[1] == "early":
     monkey.patch_all()
 else:
-    # After late patching, Python 3.11 and 3.12 can crash during finalization,
-    # when they end a thread that uses greenlet (python/cpython#105805). This
+    # After late patching, Python before 3.13.8 can crash during finalization,
+    # when it ends a thread that uses greenlet (python/cpython#105805). This
     # handler skips that stage, and runs after the client's handlers.
     atexit.register(os._exit, 0)
 from holdfast_lock import Client, _keeper_stream, _registry
