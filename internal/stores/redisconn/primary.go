@@ -30,9 +30,8 @@ const (
 	maxHelloReply = 64 << 10
 )
 
-// primaryDialer connects to the primary through an address that also leads to replicas. An example
-// is a Kubernetes Service that covers all Redis pods. rueidis may open a new connection at any
-// time, so the dialer checks the role on every connection.
+// primaryDialer connects to the primary through an address that also leads to replicas. rueidis may
+// open a new connection at any time, so the dialer checks the role on every connection.
 type primaryDialer struct {
 	credentials func(rueidis.AuthCredentialsContext) (rueidis.AuthCredentials, error)
 	lastFailure atomic.Pointer[time.Time] // when a search last found only replicas

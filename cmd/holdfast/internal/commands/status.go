@@ -21,8 +21,8 @@ func (Status) Help() string {
 	return `Prints the server's version, store and readiness, the numbers of locks and waiting
 requests, the request that has waited longest, and the cluster's nodes. A "problem" line
 reports each problem of the server or of any node in its cluster, such as a node that is
-down, rejected requests or a certificate that expires soon. An "unchecked" line says whose
-problems are unknown. For failed jobs, use "holdfast jobs".
+down, rejected requests or a server's certificate that expires soon. An "unchecked" line
+says whose problems are unknown. For failed jobs, use "holdfast jobs".
 
 Each server is tried once, and the exit status is 69 if none is ready. If several servers
 are given, the output also shows which of them are ready, and warns if they do not share
