@@ -3,8 +3,9 @@
 import asyncio
 import threading
 import unittest
+from unittest import mock
 
-from holdfast_lock import AsyncClient, Error, Lost
+from holdfast_lock import AsyncClient, Error, Lost, _flows
 
 from .harness import TestCase, eventually_async
 from .test_proxies import HTTPProxy
@@ -16,6 +17,11 @@ class AbandonedUpgradeTest(TestCase, unittest.IsolatedAsyncioTestCase):
 
     async def asyncSetUp(self):
         self.key = self.id()
+        # A delayed unlock must not time out on a busy machine. The keeper
+        # would take over, and its renewal would defeat the withdrawal.
+        self.enterContext(mock.patch.multiple(
+            _flows, UNLOCK_TIMEOUT=60.0, _UNLOCK_PATIENCE=120.0
+        ))
         self.proxy = HTTPProxy(self.server.port)
         self.addCleanup(self.proxy.close)
         self.unlocks = self.proxy.delayed = threading.Event()
@@ -42,6 +48,7 @@ class AbandonedUpgradeTest(TestCase, unittest.IsolatedAsyncioTestCase):
         self.locks.unlock(self.reader)
         (holder,) = self.locks.get(self.key).holders
         self.assertEqual(holder.mode, "exclusive")
+        return holder.version
 
     async def await_unlock(self):
         await eventually_async(lambda: self.proxy.waiting)
@@ -70,10 +77,12 @@ class AbandonedUpgradeTest(TestCase, unittest.IsolatedAsyncioTestCase):
     async def test_upgrade_that_outlives_the_block_is_revoked(self):
         self.end_block.set()
         await self.await_unlock()
-        self.proxy.delayed = second_unlock = threading.Event()
+        first_unlock, second_unlock = self.proxy.waiting, threading.Event()
         self.addCleanup(second_unlock.set)
-        first_unlock = self.proxy.waiting
-        await self.grant_upgrade()
+        version = await self.grant_upgrade()
+        # Delay only the upgrade's unlock, not a retry of the first one.
+        self.proxy.delayed_request = str(version).encode()
+        self.proxy.delayed = second_unlock
         await eventually_async(lambda: self.proxy.waiting is not first_unlock)
         self.unlocks.set()
         await self.block
