@@ -1,9 +1,10 @@
 // Package needs assigns tests to the tiers that CONTRIBUTING.md describes.
 //
-// make test runs go test -short, which skips every test that calls [Integration], [Long], [Program]
-// or [Packages]. Plain go test runs those tests too, but skips the ones whose programs are not
-// installed. make test-merge and make test-all set HOLDFAST_TEST_ALL, which makes a missing program
-// a failure. make test-merge also sets HOLDFAST_TEST_QUICK, which keeps random tests short.
+// make test runs go test -short, which skips every test that calls [Integration], [Long],
+// [Release], [Program] or [Packages]. Plain go test runs those tests too, but skips the ones whose
+// programs are not installed. make test-merge and make test-all set HOLDFAST_TEST_ALL, which makes a
+// missing program a failure. make test-merge also sets HOLDFAST_TEST_QUICK, which keeps random tests
+// short and skips those that call [Release].
 package needs
 
 import (
@@ -39,6 +40,15 @@ func Long(t testing.TB) {
 	t.Helper()
 	if short() {
 		t.Skip("skipped with -short: this test takes long")
+	}
+}
+
+// Release skips the test under -short and in make test-merge, because it is too slow to run for
+// every change. make test-all runs it before a release.
+func Release(t testing.TB) {
+	t.Helper()
+	if short() || Quick() {
+		t.Skip("skipped with -short and in make test-merge: make test-all runs this slow test")
 	}
 }
 

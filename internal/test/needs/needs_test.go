@@ -45,6 +45,20 @@ func TestOnlyShortSkipsTheSlowerTiers(t *testing.T) {
 	}
 }
 
+func TestReleaseTestsAreSkippedWithShortAndInTestMerge(t *testing.T) {
+	for _, test := range []struct {
+		isShort bool
+		quick   string
+		want    bool
+	}{{false, "", false}, {true, "", true}, {false, "1", true}} {
+		setShort(t, test.isShort)
+		t.Setenv("HOLDFAST_TEST_QUICK", test.quick)
+		if skipped := outcome(t, func(t *testing.T) { Release(t) }); skipped != test.want {
+			t.Errorf("with -short=%v and HOLDFAST_TEST_QUICK=%q: skipped is %v, want %v", test.isShort, test.quick, skipped, test.want)
+		}
+	}
+}
+
 func TestSeedIsFixedByTheEnvironment(t *testing.T) {
 	t.Setenv("RAPID_SEED", "7")
 	if got := Seed(t); got != 7 {
