@@ -16,7 +16,7 @@ import (
 // For example, the certificates of all nodes have expired. The connections of raft stay open, so the leader still leads.
 func TestLeaderServesWhileNodesRefuseNewConnections(t *testing.T) {
 	t.Parallel()
-	nodes := clusterWith(t, inMemory, "a", "b", "c")
+	nodes := stableCluster(t, inMemory, "a", "b", "c")
 	leader, others := leaderOf(t, nodes)
 	held := lock(t, leader, holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Exp: time.Hour})
 	refuse := func(refuses bool) {
@@ -59,6 +59,10 @@ func TestLeaderServesWhileNodesRefuseNewConnections(t *testing.T) {
 	}
 	if err := leader.Ready(t.Context()); err != nil || !leader.RaftStats().Refused {
 		t.Errorf("the leader: %v, refused: %v", err, leader.RaftStats().Refused)
+	}
+	// A stable leader stays in office for a while without its connections, but it cannot serve a read.
+	if held, err := leader.Check(t.Context(), []string{"x"}); err != nil || !held {
+		t.Errorf("check after the followers became unready: got %v, %v; want true", held, err)
 	}
 	refuse(false)
 	eventually(t, func() bool { return !leader.RaftStats().Refused }) // although the cluster is idle
