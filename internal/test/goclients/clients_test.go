@@ -3,7 +3,6 @@ package goclients
 import (
 	"context"
 	"errors"
-	"net"
 	"testing"
 	"time"
 
@@ -12,36 +11,19 @@ import (
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 
-	"holdfast/internal/redis/redisapi"
-	"holdfast/internal/stores/memory"
+	"holdfast/internal/test/goclients/testserver"
 )
 
 // connect returns two clients of a server.
 func connect(t *testing.T) (a, b *redis.Client) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	store := memory.New()
-	server := redisapi.New(store, redisapi.Options{})
-	go server.Serve(l)
-	clients := [2]*redis.Client{}
-	for i := range clients {
-		clients[i] = redis.NewClient(&redis.Options{Addr: l.Addr().String()})
-	}
+	address := testserver.Start(t)
+	a, b = redis.NewClient(&redis.Options{Addr: address}), redis.NewClient(&redis.Options{Addr: address})
 	t.Cleanup(func() {
-		for _, client := range clients {
-			client.Close()
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		defer cancel()
-		if err := server.Shutdown(ctx); err != nil {
-			t.Error(err)
-		}
-		store.Close()
+		a.Close()
+		b.Close()
 	})
-	return clients[0], clients[1]
+	return a, b
 }
 
 func TestRedsync(t *testing.T) {
