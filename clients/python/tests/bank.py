@@ -5,12 +5,11 @@ import itertools
 import os
 import subprocess
 import sys
-import unittest
 
 from holdfast_lock import fence
 
 from .databases import postgres
-from .harness import SOURCE, TestCase
+from .harness import SOURCE, TestCase, release_only
 
 TABLES = """
 CREATE TABLE owner (id int PRIMARY KEY, transfers int NOT NULL);
@@ -85,7 +84,7 @@ def _connect(database):
     return contextlib.closing(connection)
 
 
-@unittest.skipIf(os.environ.get("HOLDFAST_TEST_QUICK"), "this test is slow")
+@release_only
 class BankTestCase(TestCase):
     """Gives each test a primary database, in which the accounts 1 and 2 have a
     balance of 100, and a read-only replica that never catches up."""
