@@ -38,6 +38,7 @@ look() {
 	need python3 python3 -c 'import json, sqlite3, urllib.request' # commands in the documentation
 	need python3-urllib3 python3 -c 'import urllib3' # a client that retries requests
 	need procps command -v pgrep # finding processes in CLI tests
+	need busybox command -v busybox # the timeout of Alpine Linux
 	need python3-redis /usr/bin/python3 -c 'import redis' # Redis clients that lock
 	need mypy command -v mypy # clients/python
 	need flake8 command -v flake8
