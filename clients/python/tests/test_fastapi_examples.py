@@ -5,10 +5,11 @@ import socket
 import subprocess
 import sys
 import tempfile
+from contextlib import ExitStack
 from http.client import HTTPConnection
 from pathlib import Path
 
-from .harness import SOURCE, TestCase, eventually, needs
+from .harness import SOURCE, TestCase, eventually, needs, release_only
 from .test_frameworks import example
 
 SERVE = """
@@ -25,6 +26,12 @@ PAUSE_STREAM = """
             import asyncio, os
             while not os.path.exists("go"):
                 await asyncio.sleep(0.01)
+"""
+
+MIDDLEWARE = """
+@app.middleware("http")
+async def pass_through(request, call_next):
+    return await call_next(request)
 """
 
 
@@ -124,3 +131,30 @@ class FastAPIExamplesTest(TestCase):
             body = connection.getresponse().read()
             self.assertEqual(body, b"one\ntwo\nthree\n")
         self.assert_free("model")
+
+    def disconnect_readers(self, key, middleware=""):
+        """Disconnects two readers that hold both permits of a long stream."""
+        code = replace(example("StreamingResponse"), '"model"', f'"{key}"')
+        code = replace(code, "limit=2", "limit=2, exp=600")
+        # The stream fills the socket's buffers, and then waits at its `yield`.
+        words = '["word" * 250_000] * 200'
+        code = replace(code, '"one", "two", "three"', words)
+        _, port, _ = self.serve(code + middleware)
+        with ExitStack() as readers:
+            for _ in range(2):
+                connection = HTTPConnection("127.0.0.1", port, timeout=60)
+                readers.callback(connection.close)
+                connection.request("GET", "/answer")
+                response = readers.enter_context(connection.getresponse())
+                self.assertEqual(response.read(4), b"word")
+            self.await_owners(key, 2, 0)
+
+    @release_only
+    def test_disconnect_releases_the_permit(self):
+        self.disconnect_readers("plain")
+        self.await_owners("plain", 0, 0)
+
+    @release_only
+    def test_disconnect_behind_a_middleware_releases_the_permit(self):
+        self.disconnect_readers("middleware", MIDDLEWARE)
+        self.await_owners("middleware", 0, 0)
