@@ -65,14 +65,36 @@ func installPythonWorker(t *testing.T) (dir string, command []string) {
 	return dir, []string{"/usr/bin/python3", filepath.Join(dir, "worker.py")}
 }
 
-func installWorkers(t *testing.T) workerPrograms {
+// installRedlock installs ioredis and node-redlock in dir.
+func installRedlock(t *testing.T, dir string) {
 	t.Helper()
 	needs.Program(t, "npm", "npm")
-	dir, python := installPythonWorker(t)
 	for _, name := range []string{"package.json", "package-lock.json"} {
 		writeFile(t, filepath.Join(dir, name), readFile(t, "internal/redis/redisapi/testdata/node/"+name))
 	}
 	runIn(t, dir, "npm", "ci", "--silent", "--ignore-scripts", "--no-audit", "--no-fund")
+}
+
+// redlockExampleForHAProxy returns the guide's locks.mjs without the options that its comment tells
+// users of the HAProxy sample to omit.
+func redlockExampleForHAProxy(t *testing.T) string {
+	const comment = "  // Omit these three options with the HAProxy sample or a single server.\n"
+	t.Helper()
+	example := exampleFiles(t, "docs/migrate-from-redis.md")["locks.mjs"]
+	before, after, _ := strings.Cut(example, comment)
+	lines := strings.SplitAfterN(after, "\n", 4)
+	if len(lines) < 4 {
+		t.Fatalf("want the comment %q and three options in locks.mjs, got:\n%s", comment, example)
+	}
+	return before + lines[3]
+}
+
+// installWorkers installs the workers in all languages, with the guide's settings for HAProxy.
+func installWorkers(t *testing.T) workerPrograms {
+	t.Helper()
+	dir, python := installPythonWorker(t)
+	installRedlock(t, dir)
+	writeFile(t, filepath.Join(dir, "locks.mjs"), redlockExampleForHAProxy(t))
 
 	// The TypeScript client is built in a copy, because its own tests replace its dist directory.
 	typescript := filepath.Join(dir, "clients", "typescript")

@@ -76,6 +76,13 @@ func portOf(address string) string { return address[strings.LastIndexByte(addres
 // startBalancer runs a load balancer until the test ends, and waits until a node replies through it.
 func startBalancer(t *testing.T, cmd *exec.Cmd, address string) {
 	t.Helper()
+	runBalancer(t, cmd)
+	(&nodes{t: t}).until("the load balancer forwards a command", func() bool { return redisReply(address, "PING") == "+PONG" })
+}
+
+// runBalancer runs a load balancer until the test ends.
+func runBalancer(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
 	var log logtest.Log
 	cmd.Stdout, cmd.Stderr = &log, &log
 	if err := cmd.Start(); err != nil {
@@ -88,7 +95,6 @@ func startBalancer(t *testing.T, cmd *exec.Cmd, address string) {
 			t.Logf("%s:\n%s", cmd, log.String())
 		}
 	})
-	(&nodes{t: t}).until("the load balancer forwards a command", func() bool { return redisReply(address, "PING") == "+PONG" })
 }
 
 // haproxyCommand returns the command that runs HAProxy with config.
@@ -102,17 +108,28 @@ func haproxyCommand(t *testing.T, dir, config string) *exec.Cmd {
 // haproxy is a running HAProxy.
 type haproxy struct {
 	cluster *redisCluster
+	cmd     *exec.Cmd
 	admin   string // the address of its runtime API
+	api     string // the address of its frontend for the HTTP API
+}
+
+// newHAProxy prepares HAProxy without starting it. An empty redisBind disables the Redis port.
+func (c *redisCluster) newHAProxy(t *testing.T, sample, redisBind string) *haproxy {
+	t.Helper()
+	h := &haproxy{cluster: c, admin: freeport.Address(t), api: freeport.Address(t)}
+	config := strings.Replace(c.localize(sample), "bind :80\n", "bind "+h.api+"\n", 1)
+	h.cmd = haproxyCommand(t, c.dir, "global\n    maxconn 200\n    stats socket ipv4@"+h.admin+"\n"+config)
+	if redisBind != "" {
+		h.cmd.Env = append(os.Environ(), "HOLDFAST_REDIS_BIND="+redisBind)
+	}
+	return h
 }
 
 // startHAProxy runs HAProxy with sample, which is deploy/haproxy.cfg or a variant of it.
 func (c *redisCluster) startHAProxy(t *testing.T, sample string) *haproxy {
 	t.Helper()
-	h := &haproxy{cluster: c, admin: freeport.Address(t)}
-	config := strings.Replace(c.localize(sample), "bind :80\n", "bind "+freeport.Address(t)+"\n", 1)
-	cmd := haproxyCommand(t, c.dir, "global\n    maxconn 200\n    stats socket ipv4@"+h.admin+"\n"+config)
-	cmd.Env = append(os.Environ(), "HOLDFAST_REDIS_BIND="+c.address)
-	startBalancer(t, cmd, c.address)
+	h := c.newHAProxy(t, sample, c.address)
+	startBalancer(t, h.cmd, c.address)
 	return h
 }
 
