@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -29,6 +30,25 @@ func SyncDir(path string) error {
 		return err
 	}
 	return errors.Join(Sync(dir), dir.Close())
+}
+
+// MkdirAll is like [os.MkdirAll], but also syncs the parent of each directory that it creates. It
+// ignores a failed sync, because a parent may be writable without being readable.
+func MkdirAll(path string, mode fs.FileMode) error {
+	var parents []string
+	for dir := filepath.Clean(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+		parents = append(parents, filepath.Dir(dir))
+	}
+	if err := os.MkdirAll(path, mode); err != nil {
+		return err
+	}
+	for _, parent := range parents {
+		_ = SyncDir(parent)
+	}
+	return nil
 }
 
 // WriteFile atomically replaces the file at path with b; see [Replace].

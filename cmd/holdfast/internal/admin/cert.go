@@ -12,6 +12,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/exit"
 	"holdfast/internal/access/certs"
+	"holdfast/internal/platform/durable"
 )
 
 // Cert implements "holdfast cert" and its subcommands.
@@ -53,7 +54,7 @@ func (d *certDir) validity(defaultDays int) (time.Duration, error) {
 // save writes a certificate and its key to new files with the given base name, and prints their
 // paths. It never overwrites a file.
 func (d *certDir) save(name string, pair certs.Pair) error {
-	if err := os.MkdirAll(d.Dir, 0o700); err != nil {
+	if err := durable.MkdirAll(d.Dir, 0o700); err != nil {
 		return err
 	}
 	cert, key := d.paths(name)
@@ -63,6 +64,8 @@ func (d *certDir) save(name string, pair certs.Pair) error {
 	if err := writeNew(cert, pair.Cert, 0o644); err != nil {
 		return errors.Join(err, os.Remove(key))
 	}
+	// The files are usable, so the command must not fail if the directory cannot be synced.
+	_ = durable.SyncDir(d.Dir)
 	fmt.Println(cert)
 	fmt.Println(key)
 	return nil
@@ -82,7 +85,7 @@ func writeNew(path string, text []byte, mode fs.FileMode) error {
 		return err
 	}
 	_, err = file.Write(text)
-	return errors.Join(err, file.Close())
+	return errors.Join(err, file.Sync(), file.Close())
 }
 
 // sign creates a certificate, signs it with the CA in the directory, and saves it under the given
