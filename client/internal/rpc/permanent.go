@@ -31,6 +31,9 @@ func diagnose(cause error) (text string, transient bool) {
 // diagnosePermanent is the part of diagnose that recognizes errors that retrying cannot fix. The
 // text argument is the error message of cause.
 func diagnosePermanent(cause error, text string) string {
+	if text == "" { // a context's cause may have no message, which would match an unassigned status below
+		return ""
+	}
 	if _, ok := errors.AsType[wrongURL](cause); ok {
 		return text
 	}
