@@ -120,14 +120,14 @@ func (a *Flags) tls() (*tls.Config, error) {
 
 // Call creates a client and passes it to the work function. It converts the function's error with
 // [ExitError]. The first SIGINT or SIGTERM cancels the function's context, and a second signal
-// terminates the process.
+// terminates the process. The context tracks lost responses; see [ExplainUnknown].
 func (a *Flags) Call(work func(ctx context.Context, locks *client.Client) error) error {
 	locks, err := a.Client()
 	if err != nil {
 		return err
 	}
 	defer locks.Close()
-	ctx, cancel := context.WithCancelCause(context.Background())
+	ctx, cancel := context.WithCancelCause(wire.TrackLostResponses(context.Background()))
 	defer cancel(nil)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
