@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -133,8 +134,8 @@ func (o *benchOwner) Lock(ctx context.Context, key string) error {
 }
 
 func (o *benchOwner) Unlock(ctx context.Context, _ string) error {
-	keys, err := o.locks.Unlock(ctx, holdfast.UnlockRequest{UID: o.req.UID, Tokens: o.tokens})
-	if err == nil && len(keys) == 0 {
+	err := o.locks.Release(ctx, o.req.UID, o.tokens...)
+	if errors.Is(err, client.ErrEnded) {
 		return bench.ErrNotHeld
 	}
 	return err

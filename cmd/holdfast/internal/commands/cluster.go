@@ -116,7 +116,10 @@ Examples:
 }
 
 func (c *clusterRemoveCommand) Run() error {
-	return c.Call(func(ctx context.Context, locks *client.Client) error { return locks.RemoveNode(ctx, c.ID, c.Reason) })
+	return c.Call(func(ctx context.Context, locks *client.Client) error {
+		err := locks.RemoveNode(ctx, c.ID, c.Reason)
+		return connect.ExplainUnknown(ctx, err, "the node may have been removed, so check with holdfast cluster show")
+	})
 }
 
 type clusterStepDownCommand struct {
@@ -134,5 +137,8 @@ Examples:
 }
 
 func (c *clusterStepDownCommand) Run() error {
-	return c.Call(func(ctx context.Context, locks *client.Client) error { return locks.StepDown(ctx, c.Reason) })
+	return c.Call(func(ctx context.Context, locks *client.Client) error {
+		err := locks.StepDown(ctx, c.Reason)
+		return connect.ExplainUnknown(ctx, err, "the leader may have stepped down, so check with holdfast cluster show before retrying")
+	})
 }

@@ -39,7 +39,7 @@ func (c *Jobs) runDismiss() error {
 			return err
 		}
 		if err := c.recordDismissal(ctx, locks, key); err != nil {
-			return err
+			return connect.ExplainUnknown(ctx, err, "the failure may have been dismissed")
 		}
 		if mayList {
 			say("dismissed the failure of %q", key)
