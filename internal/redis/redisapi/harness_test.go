@@ -121,7 +121,7 @@ func (c *testClient) receive() string {
 	case '%':
 		n *= 2
 		fallthrough
-	case '*', '~':
+	case '*', '~', '>':
 		if n < 0 {
 			return "(no list)"
 		}
