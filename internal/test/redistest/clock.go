@@ -12,7 +12,8 @@ import (
 )
 
 // clockSource is the C source of an LD_PRELOAD library that shifts the wall clock of a process by
-// CLOCK_AHEAD microseconds. It leaves the monotonic clock unchanged.
+// CLOCK_AHEAD microseconds. If the symbolic link CLOCK_LINK exists, its target replaces that number,
+// and can change while the process runs. The library leaves the monotonic clock unchanged.
 const clockSource = `
 #define _GNU_SOURCE
 #include <stdlib.h>
@@ -23,20 +24,25 @@ const clockSource = `
 
 static long long ahead(void) {
 	static long long us;
+	static const char *link;
 	static int known;
+	char target[32] = "";
 	if (!known) {
 		const char *text = getenv("CLOCK_AHEAD");
 		us = text ? atoll(text) : 0;
+		link = getenv("CLOCK_LINK");
 		known = 1;
 	}
+	if (link && readlink(link, target, sizeof target - 1) > 0) return atoll(target);
 	return us;
 }
 
 int clock_gettime(clockid_t clock, struct timespec *at) {
 	int failed = syscall(SYS_clock_gettime, clock, at);
 	if (!failed && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) {
-		long long ns = at->tv_nsec + ahead() % 1000000 * 1000 + 1000000000;
-		at->tv_sec += ahead() / 1000000 + ns / 1000000000 - 1;
+		long long us = ahead();
+		long long ns = at->tv_nsec + us % 1000000 * 1000 + 1000000000;
+		at->tv_sec += us / 1000000 + ns / 1000000000 - 1;
 		at->tv_nsec = ns % 1000000000;
 	}
 	return failed;
@@ -86,4 +92,24 @@ func (s *Server) SetClock(offset time.Duration) {
 		s.t.Fatal(err)
 	}
 	s.env = ClockEnv(library, offset)
+}
+
+// AdjustableClock returns a function that sets the offset of the server's wall clock, even while
+// the server is running. AdjustableClock must be called before Start.
+func (s *Server) AdjustableClock() (setOffset func(time.Duration)) {
+	s.t.Helper()
+	link := filepath.Join(s.dir, "clock-offset")
+	s.SetClock(0)
+	s.env = append(s.env, "CLOCK_LINK="+link)
+	setOffset = func(offset time.Duration) {
+		s.t.Helper()
+		if err := os.Symlink(strconv.FormatInt(offset.Microseconds(), 10), link+".new"); err != nil {
+			s.t.Fatal(err)
+		}
+		if err := os.Rename(link+".new", link); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	setOffset(0)
+	return setOffset
 }
