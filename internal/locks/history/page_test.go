@@ -52,3 +52,31 @@ func TestHoldIsCurrentAfterARevokedUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyOutsideThePrefixHasNoHistory(t *testing.T) {
+	r := newRecorder(t, 0)
+	r.unlocked("a/1", "before")
+	r.unlocked("a/1", "during")
+	for prefix, want := range map[string]int{"a/": 1, "b/": 0} {
+		h := r.read(holdfast.HistoryRequest{Key: "a/1", Prefix: prefix, From: timeOf(r.now)}, nil)
+		if len(h.Holds) != want || (h.Before != nil) != (want > 0) {
+			t.Errorf("prefix %s: got %+v after %+v, want %d of each", prefix, h.Holds, h.Before, want)
+		}
+	}
+}
+
+func TestOnlyTheFirstPageHasWaitersUpToTheLimit(t *testing.T) {
+	r := newRecorder(t, 0)
+	for after, want := range map[string]int{"": 2, CursorAfter(currentOffset + r.now): 0} {
+		p, err := NewPage(holdfast.HistoryRequest{Limit: 2, After: after}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, key := range []string{"a", "b", "c"} {
+			p.AddWaiting(&holdfast.PastWait{Key: key, UID: "u"}, r.now)
+		}
+		if got := r.Read(p).Waiting; len(got) != want {
+			t.Errorf("after %q: got the waiters %+v, want %d", after, got, want)
+		}
+	}
+}
