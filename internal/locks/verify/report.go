@@ -2,6 +2,7 @@ package verify
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -80,6 +81,31 @@ func (r *Report) addUnchecked(reason Reason, count int, format string, args ...a
 	if count > 0 {
 		r.Unchecked = append(r.Unchecked, Unchecked{reason, count, fmt.Sprintf(format, args...)})
 	}
+}
+
+// cases counts the occurrences of something that could not be checked. It remembers the first one,
+// so that the reader of the report can look it up.
+type cases struct {
+	count int
+	key   string
+	at    time.Time
+}
+
+func (c *cases) add(key string, at time.Time) {
+	if c.count == 0 {
+		c.key, c.at = key, at
+	}
+	c.count++
+}
+
+func (c *cases) example() string {
+	return fmt.Sprintf("for example on %q at %s", c.key, formatTime(c.at))
+}
+
+// OrderInDoubt reports whether a grant passed a waiting request, and the recording does not show
+// whether that was correct.
+func (r *Report) OrderInDoubt() bool {
+	return slices.ContainsFunc(r.Unchecked, func(u Unchecked) bool { return u.Reason == Passed })
 }
 
 // formatTime formats a time in the local time zone, for messages.
