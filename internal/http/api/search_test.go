@@ -220,3 +220,23 @@ func BenchmarkSearch(b *testing.B) {
 		})
 	}
 }
+
+func TestSearchAppliesToKeysThatTheOwnerWaitsFor(t *testing.T) {
+	t.Parallel()
+	s := open(t)
+	s.Lock("holder", "deploy")
+	s.PostAsync(t.Context(), "/lock", `{"uid":"worker","keys":"deploy","wait":3600000,"note":"hotfix"}`)
+	s.AwaitQueue("deploy", "worker")
+	for query, want := range map[string]string{
+		"uid=worker&search=nowhere":            "[]",
+		"uid=worker&search=nowhere&key=deploy": "[]",
+		"uid=worker&search=hotfix":             "[deploy]",
+		"uid=worker&search=holder":             "[deploy]",
+		"uid=worker&sort=queue":                "[deploy]",
+	} {
+		keys, _ := keysOf(s.Do("GET", "/locks?"+query, ""))
+		if got := fmt.Sprint(keys); got != want {
+			t.Errorf("%s: got %s, want %s", query, got, want)
+		}
+	}
+}
