@@ -165,3 +165,19 @@ func TestHistoryByKey(t *testing.T) {
 		t.Errorf("got %v in %d pages", got, pages)
 	}
 }
+
+func TestContentionHasNoDefaultLimit(t *testing.T) {
+	s := open(t)
+	var keys []string
+	for i := range holdfast.DefaultPage + 1 {
+		keys = append(keys, fmt.Sprintf(`"k%d"`, i))
+	}
+	list := strings.Join(keys, ",")
+	s.Post("/lock", `{"uid":"holder","keys":[`+list+`]}`).WantStatus(200)
+	s.Post("/lock", `{"uid":"waiter","keys":[`+list+`],"wait":1}`).WantStatus(409)
+	for path, want := range map[string]int{"/contention": len(keys), "/contention?limit=7": 7} {
+		if got := strings.Count(s.Do("GET", path, "").WantStatus(200).Body, `"prefix":`); got != want {
+			t.Errorf("%s: got %d prefixes, want %d", path, got, want)
+		}
+	}
+}
