@@ -2,7 +2,6 @@ package redisstore
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,9 +14,8 @@ import (
 func breakable(t *testing.T, file string) (s *Store, broken func(bool)) {
 	t.Helper()
 	server := redistest.Start(t)
-	scripts := newScripts(func(source string) string {
-		return strings.Replace(source, "-- "+file+" ", "if call('EXISTS', P .. 'broken') == 1 then return redis.error_reply('ERR broken') end\n-- "+file+" ", 1)
-	})
+	const failIfBroken = "if call('EXISTS', P .. 'broken') == 1 then return redis.error_reply('ERR broken') end\n"
+	scripts := checkedScripts(editing(insertBefore(file, "-- "+file+" ", failIfBroken)))
 	return withoutBackground(t, server, scripts, "here"), func(is bool) {
 		if is {
 			server.Do("SET", "{holdfast}:broken", "1")

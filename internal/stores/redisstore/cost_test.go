@@ -398,9 +398,7 @@ func TestManyNewHoldsAreExtended(t *testing.T) {
 
 // When very many clients disconnect at once, others are served before all waiters have left the queue.
 func TestManyDisconnectsDoNotDelayOthers(t *testing.T) {
-	slow := newScripts(func(source string) string {
-		return strings.Replace(source, "-- leave POSITION", "for i = 1, 1000000 do end\n-- leave POSITION", 1)
-	})
+	slow := checkedScripts(editing(insertBefore("leave", "-- leave POSITION", "for i = 1, 1000000 do end\n")))
 	s, err := open(t.Context(), Options{URL: redistest.Start(t).URL()}, slow)
 	if err != nil {
 		t.Fatal(err)

@@ -3,7 +3,6 @@ package redisstore
 import (
 	"context"
 	"log/slog"
-	"strings"
 	"testing"
 	"time"
 
@@ -41,10 +40,8 @@ func TestGrantIsFoundWithoutMessage(t *testing.T) {
 // After a failover, the new primary may have a grant without its claim. The client has received the grant, so the server must not
 // revoke it.
 func TestClaimLostInFailoverIsNotRevoked(t *testing.T) {
-	keeping := newScripts(func(source string) string { // keeps a copy of the waiter that is claimed
-		return strings.Replace(source, "local w = waiter(ARGV[1])",
-			"call('COPY', P .. 'w:' .. ARGV[1], P .. 'kept', 'REPLACE') local w = waiter(ARGV[1])", 1)
-	})
+	const copyWaiter = "call('COPY', P .. 'w:' .. ARGV[1], P .. 'kept', 'REPLACE') " // the waiter that is claimed
+	keeping := checkedScripts(editing(insertBefore("claim_end", "local w = waiter(ARGV[1])", copyWaiter)))
 	for name, rotations := range map[string]int{"at once": 0, "after the changes are rotated": 1} {
 		t.Run(name, func(t *testing.T) {
 			server := redistest.Start(t)

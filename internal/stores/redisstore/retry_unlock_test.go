@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -58,9 +57,8 @@ func TestRepeatedUnlockSparesSharedHoldTakenAgain(t *testing.T) {
 func TestRepeatedUnlockSparesHoldsTakenAgainAtOnce(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
-	s := withoutBackground(t, server, newScripts(func(source string) string {
-		return strings.Replace(source, "-- unlock UID", "if call('EXISTS', P .. 'loading') == 1 then return redis.error_reply('LOADING') end\n-- unlock UID", 1)
-	}), "here")
+	const failIfLoading = "if call('EXISTS', P .. 'loading') == 1 then return redis.error_reply('LOADING') end\n"
+	s := withoutBackground(t, server, checkedScripts(editing(insertBefore("unlock", "-- unlock UID", failIfLoading))), "here")
 	req := holdfast.LockRequest{UID: "me", Keys: holdfast.Keys("door", "gate"), Exp: time.Hour}
 	grant, err := s.Lock(t.Context(), req)
 	if err != nil {
