@@ -77,6 +77,26 @@ func TestLateShorteningIsNotApplied(t *testing.T) {
 	}
 }
 
+// A grant was replayed into a term that a second failover interrupted. A server that misses the next
+// pause then replays a repeated request for that hold, which has restarted its TTL.
+func TestLateServerRenewsHoldFromInterruptedReplay(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	first := newReplayer(t, server, "punctual")
+	first.step("more", replayed(granted, "k", holdfast.Hold{Exp: time.Minute}))
+	if _, err := first.evalNewLease(t.Context(), first.name, "0"); err != nil { // the second failover
+		t.Fatal(err)
+	}
+	second := newReplayer(t, server, "punctual")
+	skipWaiting(server)
+	second.step("last")
+	late := newReplayer(t, server, "late")
+	state := late.step("more", replayed(regranted, "k", holdfast.Hold{Exp: time.Hour}))
+	if left := onlyHolder(t, late.Store, "k").Exp; state.state != "open" || left < 50*time.Minute {
+		t.Errorf("the term is %s, and the hold expires in %v; want open and about 1h", state.state, left)
+	}
+}
+
 // One call shortens only a batch of holds, and the term stays closed until all are done.
 func TestTermOpensInSeveralBatches(t *testing.T) {
 	t.Parallel()
