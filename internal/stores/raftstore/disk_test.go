@@ -78,7 +78,8 @@ func TestTornTailIsRemoved(t *testing.T) {
 	for i := range 4 {
 		tokens = append(tokens, lock(t, s, holdfast.LockRequest{UID: "a", Keys: holdfast.Keys(fmt.Sprint("k", i)), Exp: time.Hour}).Tokens...)
 	}
-	begin := ends(t, dir)
+	// Records are aligned to 8 bytes, and the checksum of the previous one may end in zeros.
+	begin := (ends(t, dir) + 7) / 8 * 8
 	lock(t, s, holdfast.LockRequest{UID: "a", Keys: holdfast.Keys("k4"), Exp: time.Hour})
 	s.Close()
 	end := ends(t, dir)
