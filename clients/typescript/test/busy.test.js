@@ -94,7 +94,11 @@ suite("busy servers", { timeout: 120_000 }, () => {
   test("a crowd does not return at once", async (t) => {
     const pauses = [];
     const crowd = new AsyncLocalStorage(); // The clients of earlier tests may still start timers.
-    t.mock.method(globalThis, "setTimeout", (_, ms) => void crowd.getStore()?.push(ms));
+    const realSetTimeout = setTimeout;
+    t.mock.method(globalThis, "setTimeout", (callback, ms, ...args) => {
+      if (!crowd.getStore()) return realSetTimeout(callback, ms, ...args);
+      pauses.push(ms);
+    });
     const fetch = async () => ({
       status: 429,
       headers: new Headers({ "retry-after": "1" }),
