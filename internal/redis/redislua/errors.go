@@ -9,9 +9,11 @@ type luaError struct {
 	reply Error // what the client receives if the script does not catch the error
 }
 
-// fail returns a runtime error at the current line.
+// fail returns a runtime error at the current line. Its message counts against maxMemory, because
+// the script can catch the error and keep it.
 func (e *evaluator) fail(format string, args ...any) *luaError {
 	message := fmt.Sprintf(format, args...)
+	e.allocate(len(message))
 	return &luaError{value: withPosition(e.line, message), reply: e.errorReply(message)}
 }
 

@@ -7,8 +7,8 @@ type function struct{ call call }
 type call = func(e *evaluator, args []value) value
 
 func (e *evaluator) define(x *ast.FunctionExpr, s *scope) value {
-	s.capture()
-	e.allocate(64)
+	captured := s.capture()
+	e.allocate(64 + 32*captured) // the closure keeps the captured variables in memory
 	names := x.ParList.Names
 	return &function{func(e *evaluator, args []value) value {
 		inner := &scope{outer: s}
