@@ -30,6 +30,8 @@ interface GivenUp {
   request: string;
   /** Is called if no server can say that the request has left nothing: a new leader. */
   otherwise?: () => Promise<void> | void;
+  /** An attempt was sent without the request ID, so `otherwise` runs even after a successful withdrawal. */
+  unnamed?: boolean;
 }
 
 /** An unlock call that has not ended. */
@@ -185,11 +187,11 @@ export class Endings {
   }
 
   /** Returns whether a server has answered. */
-  async #withdraw({ uid, request, otherwise }: GivenUp, signal?: AbortSignal): Promise<boolean> {
+  async #withdraw({ uid, request, otherwise, unnamed }: GivenUp, signal?: AbortSignal): Promise<boolean> {
     const call: Call = { method: "POST", path: "withdraw", field: "withdrawn", body: () => ({ uid, request }), signal, timeout: 0 };
     try {
       const { body } = await this.#caller.call<{ withdrawn: boolean }>(call);
-      if (body.withdrawn) return true;
+      if (body.withdrawn && !unnamed) return true;
     } catch (error) {
       if (call.temporary !== false || (error instanceof HoldfastError && error.code === "limit")) return false;
     }
