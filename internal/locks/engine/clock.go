@@ -42,7 +42,9 @@ func (e *Engine) RunClock(ctx context.Context, log Log) {
 		case <-ctx.Done():
 			return
 		}
-		for e.expireSome(ctx, log) {
+		// Once ctx is done, every command fails and its holds become due again. With enough overdue
+		// holds, expireSome would then never return false.
+		for ctx.Err() == nil && e.expireSome(ctx, log) {
 			runtime.Gosched() // yield to requests that wait for the mutex
 		}
 		e.mu.Lock()

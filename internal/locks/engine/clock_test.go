@@ -219,3 +219,40 @@ func TestRedirectEndsWaitsAndWatches(t *testing.T) {
 		})
 	}
 }
+
+// After a step-down, every Expire command fails, and its holds become due again a second later. On a
+// slow machine, a full batch is then always due. RunClock must return anyway, and leave the holds to
+// the next period of leadership.
+func TestClockStopsDespiteOverdueHolds(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		for i := range 4 * holdBatch {
+			f.engine.Apply(&table.Command{Op: table.Lock, UID: "c", Keys: holdfast.Keys(fmt.Sprint(i)), Exp: time.Minute})
+		}
+		leading, stepDown := context.WithCancel(t.Context())
+		defer stepDown()
+		proposed := 0
+		f.intercept(func(*table.Command) error {
+			proposed++
+			if proposed == 100 {
+				t.Fatalf("RunClock has proposed %d commands and is still running, want it to return after the first", proposed)
+			}
+			stepDown()
+			time.Sleep(time.Second)
+			return leading.Err()
+		})
+		f.engine.RunClock(leading, f)
+		if proposed != 1 {
+			t.Errorf("RunClock proposed %d commands, want 1", proposed)
+		}
+
+		f.stopIntercepting()
+		f.engine.StartClock()
+		leadingAgain, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer stop()
+		f.engine.RunClock(leadingAgain, f)
+		if got := f.Stats().Holds; got != 1 {
+			t.Errorf("%d holds are left after the next period of leadership, want only the fixture's hold", got)
+		}
+	})
+}
