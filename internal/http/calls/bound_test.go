@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -86,4 +87,60 @@ func TestReleaseOfBoundSharedHoldsTakesLinearWork(t *testing.T) {
 			}
 		})
 	}
+}
+
+// owners returns the UIDs that hold the key of withReaders.
+func owners(t *testing.T, store storeapi.Store) []string {
+	t.Helper()
+	lock, err := store.Get(t.Context(), "config")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var uids []string
+	for _, holder := range lock.Holders {
+		uids = append(uids, holder.UID)
+	}
+	return uids
+}
+
+// The holds have an hour left, so the shorter renewals do not move their deadlines.
+func TestRenewalThroughAnotherServerKeepsBoundHold(t *testing.T) {
+	for _, ttl := range []time.Duration{time.Second, time.Minute, time.Hour, 2 * time.Hour} {
+		withReaders(t, 2, func(t *testing.T, r *Runner, c *Connection, store *holderCounter) {
+			r.ConnectionClosed(c)
+			time.Sleep(r.BindGrace / 2)
+			// This call bypasses r, like a request to another server.
+			if _, err := store.Extend(t.Context(), holdfast.ExtendRequest{UID: "reader-1", Exp: ttl}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * r.BindGrace)
+			if got := owners(t, store); !slices.Equal(got, []string{"reader-1"}) || r.BoundHolds() != 0 {
+				t.Errorf("after a renewal for %v: got the owners %v and %d bound holds, want [reader-1] and 0", ttl, got, r.BoundHolds())
+			}
+		})
+	}
+}
+
+// A leader of an earlier release reports neither Heard nor Due. A zero Heard must not be mistaken
+// for a renewal that has just happened.
+func TestBoundHoldIsReleasedIfTheLeaderReportsNoRenewals(t *testing.T) {
+	withReaders(t, 1, func(t *testing.T, r *Runner, c *Connection, store *holderCounter) {
+		r.bound.service = withoutRenewalTimes{store}
+		r.ConnectionClosed(c)
+		time.Sleep(2 * r.BindGrace)
+		if got := owners(t, store); len(got) != 0 {
+			t.Errorf("got the owners %v, want none", got)
+		}
+	})
+}
+
+// withoutRenewalTimes reports holders as a leader of an earlier release does.
+type withoutRenewalTimes struct{ storeapi.Store }
+
+func (s withoutRenewalTimes) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
+	lock, err := s.Store.GetLimited(ctx, key, limit)
+	for i := range lock.Holders {
+		lock.Holders[i].Heard, lock.Holders[i].Due = 0, 0
+	}
+	return lock, err
 }
