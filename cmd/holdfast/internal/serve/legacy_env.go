@@ -114,21 +114,28 @@ func (c *Command) checkLegacyLocation(ctx context.Context, log *slog.Logger) err
 // hasState reports whether a store has ever written to loc. The chosen argument is the location
 // that this server is about to use.
 //
-// If both locations are on the same Redis server, hasState blocks until Redis responds. If loc is
-// on another Redis server, hasState tries only once. Earlier releases default to Redis on
-// localhost, so loc may name a server that has never existed.
+// hasState tries to read loc only once. Earlier releases default to Redis on localhost, so loc may
+// name a server that has never existed. If both locations are on the same Redis server, hasState
+// first blocks until it can read chosen.
 func (loc storeLocation) hasState(ctx context.Context, log *slog.Logger, chosen storeLocation) (bool, error) {
 	if loc.kind == onDisk {
 		empty, err := raftstore.IsEmpty(loc.dir)
 		return !empty && err == nil, nil
 	}
 	log = log.With("place", loc.String())
+	failure := "earlier releases would use another Redis server, which is unreachable"
 	if loc.server == chosen.server {
-		return hasRedisState(ctx, log, loc.redis, "waiting for Redis to check for state in the location that earlier releases used")
+		// Wait with the settings of chosen. Redis may reject the settings of loc permanently, because
+		// they can lack the password, TLS, or the ACL permission for their prefix.
+		_, err := hasRedisState(ctx, log, chosen.redis, "waiting for Redis to check for state in the location that earlier releases used")
+		if err != nil {
+			return false, err
+		}
+		failure = "the location that earlier releases would use cannot be read"
 	}
 	found, err := redisstore.Exists(ctx, loc.redis)
 	if err != nil && ctx.Err() == nil {
-		log.Info("earlier releases would use another Redis server, which is unreachable", "error", err)
+		log.Info(failure, "error", err)
 	}
 	return found && err == nil, context.Cause(ctx)
 }
