@@ -75,7 +75,8 @@ func (d *certDir) paths(name string) (cert, key string) {
 	return filepath.Join(d.Dir, name+".pem"), filepath.Join(d.Dir, name+"-key.pem")
 }
 
-// writeNew writes text to a new file at path. It fails if the file exists.
+// writeNew writes text to a new file at path. It fails if the file exists. If it cannot complete
+// the new file, it removes the file, so that the command can be retried.
 func writeNew(path string, text []byte, mode fs.FileMode) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
@@ -85,7 +86,11 @@ func writeNew(path string, text []byte, mode fs.FileMode) error {
 		return err
 	}
 	_, err = file.Write(text)
-	return errors.Join(err, file.Sync(), file.Close())
+	err = errors.Join(err, file.Sync(), file.Close())
+	if err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
 }
 
 // sign creates a certificate, signs it with the CA in the directory, and saves it under the given
