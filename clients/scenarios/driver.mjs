@@ -46,9 +46,14 @@ async function hold(name, key, words) {
     return;
   }
   work.hold.signal.addEventListener("abort", () => {
-    if (work.hold.over.code === "lost") say(name, "lost");
+    if (work.hold.over?.code === "lost") say(name, "lost");
   });
   say(name, "held"); // from now on, the process may be paused
+}
+
+async function unlock(name, held) {
+  await held.unlock().catch((error) => console.error(error));
+  say(name, held.over.code);
 }
 
 /** Runs the command `lock` or `upgrade` inside the work of a hold. */
@@ -153,5 +158,5 @@ for await (const line of createInterface({ input: process.stdin })) {
   if (verb === "give-up") work.stop.abort();
   if (verb === "check") say(name, work.hold.held() ? "holds" : "lost");
   if (verb === "book") void book(name, work.hold);
-  if (verb === "unlock") void work.hold.unlock().then(() => say(name, work.hold.over.code));
+  if (verb === "unlock") void unlock(name, work.hold);
 }
