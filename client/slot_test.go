@@ -3,7 +3,9 @@ package client_test
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -166,6 +168,102 @@ func TestLostSeatIsNotExtended(t *testing.T) {
 		held, _ := w.slot(1, client.UntilUnlock(), client.Wait(time.Hour))
 		if err := held.Unlock(t.Context()); err != nil {
 			t.Fatal(err)
+		}
+	})
+}
+
+// numberGrantHook is a transport that calls onGrant before it delivers the first grant of gpu/0. It
+// also delays withdrawals, so that the client's next lock request overtakes them.
+type numberGrantHook struct {
+	http.RoundTripper
+	world   *world
+	onGrant func()
+	called  atomic.Bool
+}
+
+func (h *numberGrantHook) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == "/withdraw" {
+		time.Sleep(time.Second)
+	}
+	response, err := h.RoundTripper.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	if r.URL.Path == "/lock" && h.world.holderOf("gpu/0") != "" && !h.called.Swap(true) {
+		h.onGrant()
+	}
+	if err := r.Context().Err(); err != nil {
+		response.Body.Close()
+		return nil, err
+	}
+	return response, nil
+}
+
+// onNumberGrant runs a test against a server that confirms withdrawals, and against one that cannot.
+// The test's hook function installs a client that calls onGrant; see numberGrantHook.
+func onNumberGrant(t *testing.T, run func(t *testing.T, w *world, hook func(onGrant func()))) {
+	for name, confirms := range map[string]bool{"withdrawal confirmed": true, "withdrawal not confirmed": false} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, w *world) {
+				var transport http.RoundTripper = w.network.transport(t)
+				if !confirms {
+					transport = earlierServer{transport}
+				}
+				run(t, w, func(onGrant func()) {
+					hook := &numberGrantHook{RoundTripper: transport, world: w, onGrant: onGrant}
+					w.client = connectWith(t, client.Options{Transport: hook, Plain: true}, "one")
+				})
+			})
+		})
+	}
+}
+
+// The grant of gpu/0 arrives so late that the client must confirm it. By then another owner holds
+// that key, so the client cleans up its request and locks gpu/1 with the same uid.
+func TestCleanupOfLostSlotKeepsTheNextSlot(t *testing.T) {
+	for name, lost := range map[string][]string{"number lost": {"gpu/0"}, "number and seat lost": {"gpu/0", "gpu"}} {
+		t.Run(name, func(t *testing.T) {
+			onNumberGrant(t, func(t *testing.T, w *world, hook func(func())) {
+				hook(func() {
+					time.Sleep(4 * time.Second) // more than a third of the TTL
+					for _, key := range lost {
+						if _, err := w.store.Force(t.Context(), holdfast.ForceRequest{Key: key}); err != nil {
+							t.Errorf("releasing %s by force: %v", key, err)
+						}
+					}
+					w.lockDirectly(time.Hour, holdfast.Ask{Key: "gpu/0"})
+				})
+				held, number := w.slot(2, client.Wait(0))
+				if number != 1 {
+					t.Fatalf("got slot %d, want 1", number)
+				}
+				time.Sleep(time.Minute)
+				for _, key := range []string{"gpu/1", "gpu"} {
+					if holder := w.holderOf(key); holder != held.UID() {
+						t.Errorf("%s is held by %q, want %q", key, holder, held.UID())
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestSlotCanceledDuringItsGrantLeavesNothingLocked(t *testing.T) {
+	onNumberGrant(t, func(t *testing.T, w *world, hook func(func())) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		hook(func() {
+			cancel()
+			time.Sleep(2 * time.Second) // longer than the client waits for the outcome
+		})
+		if _, _, err := w.client.Slot(ctx, "gpu", 1, client.Exp(time.Hour)); !errors.Is(err, context.Canceled) {
+			t.Fatalf("got %v, want context.Canceled", err)
+		}
+		time.Sleep(time.Minute)
+		for _, key := range []string{"gpu/0", "gpu"} {
+			if holder := w.holderOf(key); holder != "" {
+				t.Errorf("%s is held by %q, want it free", key, holder)
+			}
 		}
 	})
 }
