@@ -31,7 +31,8 @@ class LateLossTest(TestCase):
         stack = contextlib.ExitStack()
 
         def release():
-            self.proxy.running.set()
+            for running in self.proxy.running, *self.proxy.forgotten:
+                running.set()
             with contextlib.suppress(Lost):
                 stack.close()
 
@@ -54,6 +55,15 @@ class LateLossTest(TestCase):
         self.block_keeper()
         self.assertTrue(reported.wait(30), "on_lost was not called in 30 s")
         self.assertFalse(self.long.lost.is_set(), "the long lock was lost too")
+
+    def test_loss_is_reported_if_the_call_started_before_the_grant(self):
+        link, reported = self.keeper._stream.link, threading.Event()
+        last_call = link._last
+        self.proxy.forget()
+        self.make_long_lock_due()
+        eventually(lambda: link._last > last_call)
+        self.hold("short", exp=3, on_lost=reported.set)
+        self.assertTrue(reported.wait(30), "on_lost was not called in 30 s")
 
     def test_pause_does_not_end_a_lock_whose_response_is_unread(self):
         reported = threading.Event()
