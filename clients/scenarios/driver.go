@@ -63,7 +63,7 @@ func main() {
 		w.giveUp = cancel
 		works[name] = w
 		if verb == "hold" {
-			go w.hold(ctx, locks, keysOf(words[2], words[3:]), w.options(words[3:], works))
+			go w.hold(ctx, locks, words[2], words[3:], w.options(words[3:], works))
 		} else {
 			go w.once(ctx, locks, words[2], milliseconds(words[3]), w.options(words[4:], works))
 		}
@@ -127,12 +127,34 @@ func (w *work) sayRejected(err error) {
 	}
 }
 
-func (w *work) hold(ctx context.Context, locks *client.Client, keys []holdfast.Ask, options []client.Option) {
-	held, err := locks.Hold(ctx, keys, options...)
+// watch reports the lock tokens with which the work starts, and later its interruption through ctx.
+func (w *work) watch(ctx context.Context, tokens []holdfast.Token) {
+	var texts []string
+	for _, token := range tokens {
+		texts = append(texts, fmt.Sprintf("%s@%d", token.Key, token.Version))
+	}
+	fmt.Println(w.name+"/tokens", strings.Join(texts, ","))
+	context.AfterFunc(ctx, func() { fmt.Println(w.name+"/work", "interrupted") })
+}
+
+// acquire locks key, or one of its slots if words has the argument slots=.
+func acquire(ctx context.Context, locks *client.Client, key string, words []string, options []client.Option) (*client.Held, error) {
+	for _, word := range words {
+		if slots, found := strings.CutPrefix(word, "slots="); found {
+			held, _, err := locks.Slot(ctx, key, number(slots), options...)
+			return held, err
+		}
+	}
+	return locks.Hold(ctx, keysOf(key, words), options...)
+}
+
+func (w *work) hold(ctx context.Context, locks *client.Client, key string, words []string, options []client.Option) {
+	held, err := acquire(ctx, locks, key, words, options)
 	if err != nil {
 		w.sayRejected(err)
 		return
 	}
+	w.watch(held.Context(), held.Tokens())
 	w.say("held")
 	w.held <- held
 	<-held.Context().Done()
@@ -185,7 +207,8 @@ var errFailed = errors.New("the job has failed")
 var errLate = errors.New("the job finishes late")
 
 func (w *work) once(ctx context.Context, locks *client.Client, key string, done time.Duration, options []client.Option) {
-	ran, err := locks.Once(ctx, key, done, func(ctx context.Context, _ []holdfast.Token) error {
+	ran, err := locks.Once(ctx, key, done, func(ctx context.Context, tokens []holdfast.Token) error {
+		w.watch(ctx, tokens)
 		w.say("works")
 		select {
 		case err := <-w.ended:

@@ -37,14 +37,22 @@ function begin(name, words) {
 
 const refusal = (error) => (error instanceof HoldfastError ? error.code : "gave-up");
 
+/** Reports the lock tokens with which an owner's work starts, and later its interruption. */
+function watchWork(name, tokens, signal) {
+  say(`${name}/tokens`, tokens.map(({ key, version }) => `${key}@${version}`).join());
+  signal.addEventListener("abort", () => say(`${name}/work`, "interrupted"));
+}
+
 async function hold(name, key, words) {
   const { work, options } = begin(name, words);
+  const { slots } = optionsIn(words);
   try {
-    work.hold = await holdfast.hold(keysOf(key, words), options);
+    work.hold = slots ? (await holdfast.slot(key, Number(slots), options)).hold : await holdfast.hold(keysOf(key, words), options);
   } catch (error) {
     say(name, refusal(error));
     return;
   }
+  watchWork(name, work.hold.tokens, work.hold.signal);
   work.hold.signal.addEventListener("abort", () => {
     if (work.hold.over?.code === "lost") say(name, "lost");
   });
@@ -74,7 +82,7 @@ async function requestInside(name, verb, key, words, { signal }) {
 
 async function once(name, key, done, words) {
   const { work, options } = begin(name, words);
-  const job = (signal) =>
+  const job = (signal, tokens) =>
     new Promise((resolve, reject) => {
       work.finish = () => resolve("did");
       work.finishLate = () => {
@@ -82,6 +90,7 @@ async function once(name, key, done, words) {
         work.stop.abort(); // before the client sees the result
       };
       work.fail = () => reject(new Error("failed"));
+      watchWork(name, tokens, signal);
       signal.addEventListener("abort", () => reject(signal.reason));
       say(name, "works");
     });

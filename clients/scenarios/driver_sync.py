@@ -1,10 +1,15 @@
 """A scenario driver for Python programs without asyncio; run.py describes the
-protocol. It uses threads, or gevent if that is its argument. It supports one
-owner at a time, and only the commands that pause_grid.py needs."""
+protocol. It uses threads, or gevent if that is its argument. It supports only
+the commands that pause_grid.py and sweep.py need."""
 
 import ctypes
+import queue
+import signal
 import sys
+import threading
 import time
+from collections.abc import Callable
+from typing import Any
 
 USES_GEVENT = sys.argv[1:] == ["gevent"]
 if USES_GEVENT:
@@ -13,7 +18,7 @@ if USES_GEVENT:
     monkey.patch_all()
 
 import suspend  # noqa: E402 (must follow the patch)
-from holdfast_lock import Client, Lost  # noqa: E402
+from holdfast_lock import Client, Error  # noqa: E402
 
 # A call through CDLL blocks all greenlets. A call through PyDLL also keeps the
 # global interpreter lock, so it blocks all threads.
@@ -21,7 +26,8 @@ LIBC = ctypes.CDLL(None) if USES_GEVENT else ctypes.PyDLL(None)
 
 
 def say(name: str, word: str) -> None:
-    print(name, word, flush=True)
+    sys.stdout.write(f"{name} {word}\n")  # one write, as threads share it
+    sys.stdout.flush()
 
 
 def read_line() -> str:
@@ -36,37 +42,121 @@ def block(count: int, ms: int, gap: int) -> None:
         time.sleep(max(gap, 1) / 1000)  # gevent's sleep(0) may skip all I/O
 
 
-def hold(name: str, key: str, exp: str = "exp=10000") -> None:
-    ttl = int(exp.removeprefix("exp=")) / 1000
-    with Client().hold(key, exp=ttl) as held:
-        say(name, "held")
-        while line := read_line():
-            _, verb, *arguments = line.split()
-            if verb == "unlock":
-                break
+class Work:
+    """A `with` block that holds a lock or runs a job."""
+
+    def __init__(self, name: str, verb: str, key: str, *words: str) -> None:
+        self.name = name
+        self.is_job = verb == "once"
+        self.commands: queue.Queue[list[str]] = queue.Queue()
+        self.must_give_up = False
+        given = dict(word.split("=") for word in words if "=" in word)
+        options: dict[str, Any] = {"on_lost": self.on_lost}
+        for option in given.keys() & {"exp", "wait"}:
+            options[option] = int(given[option]) / 1000
+        if "within" in given:
+            options["within"] = works[given["within"]].held
+        if "limit" in given:
+            options.update(mode=given["mode"], limit=int(given["limit"]))
+        if self.is_job:
+            self.block = locks.once(key, done=int(words[0]) / 1000, **options)
+        elif "slots" in given:
+            self.block = locks.slot(key, int(given["slots"]), **options)
+        else:
+            self.block = locks.hold(key, **options)
+
+    def on_lost(self) -> None:
+        say(f"{self.name}/work", "interrupted")
+        self.commands.put(["unlock"])
+
+    def run(self) -> str:
+        """Runs the block, and returns the word that reports its result."""
+        try:
+            with self.block as self.held:
+                tokens = [f"{t.key}@{t.version}" for t in self.held.tokens]
+                say(f"{self.name}/tokens", ",".join(tokens))
+                say(self.name, "works" if self.is_job else "held")
+                self.follow_commands()
+        except Error as error:
+            return error.code
+        return "did" if self.is_job else "unlocked"
+
+    def follow_commands(self) -> None:
+        while True:
+            verb, *arguments = self.commands.get()
+            if verb in ("unlock", "finish"):
+                return
             if verb == "block":
                 block(*map(int, arguments))
-                say(name, "blocked")
+                say(self.name, "blocked")
             elif verb == "suspend":
                 suspend.simulate(int(arguments[0]))
             elif verb == "check":
-                held.check()
-                say(name, "holds")
+                self.held.check()
+                say(self.name, "holds")
             else:
-                say(name, "unsupported")
-    say(name, "unlocked")
+                say(self.name, "unsupported")
 
 
-def main() -> None:
+class MainThread:
+    """Runs one owner's work at a time. Only that work can give up, because a
+    program without asyncio cancels a call with a signal, such as Ctrl-C."""
+
+    def __init__(self) -> None:
+        self.work: Work | None = None
+        self.assigned: queue.Queue[Work | None] = queue.Queue()
+        signal.signal(signal.SIGINT, self.on_signal)
+
+    def start(self, work: Work) -> None:
+        """Runs the work in the main thread, or in another if that is busy."""
+        if self.work:
+            start_thread(lambda: say(work.name, work.run()))
+        else:
+            self.work = work
+            self.assigned.put(work)
+
+    def give_up(self, work: Work) -> None:
+        work.must_give_up = True
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+
+    def on_signal(self, *_: object) -> None:
+        if self.work and self.work.must_give_up:
+            raise KeyboardInterrupt
+
+    def serve(self) -> None:
+        while work := self.assigned.get():
+            try:
+                word = work.run()
+                self.work = None
+            except KeyboardInterrupt:
+                word = "gave-up"
+                self.work = None
+            say(work.name, word)
+
+
+def start_thread(target: Callable[[], None]) -> None:
+    threading.Thread(target=target, daemon=True).start()
+
+
+def read_commands() -> None:
     while line := read_line():
         name, verb, *arguments = line.split()
-        if verb != "hold":
+        if verb in ("hold", "once"):
+            works[name] = Work(name, verb, *arguments)
+            main_thread.start(works[name])
+        elif name not in works:
             say(name, "unsupported")
-            continue
-        try:
-            hold(name, *arguments)
-        except Lost:
-            say(name, "lost")
+        elif verb == "give-up":
+            main_thread.give_up(works[name])
+        else:
+            works[name].commands.put([verb, *arguments])
+    for work in works.values():
+        work.commands.put(["unlock"])
+    main_thread.assigned.put(None)
 
 
-main()
+locks = Client()
+works: dict[str, Work] = {}  # by owner name
+main_thread = MainThread()
+start_thread(read_commands)
+main_thread.serve()

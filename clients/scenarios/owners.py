@@ -35,10 +35,12 @@ class Driver:
 
     def _read(self):
         for line in self.process.stdout:
-            name, word = line.split()
-            if word == "unsupported":
-                self.unsupported = True
-            self.of(name).put(word)
+            self._on_report(*line.split())
+
+    def _on_report(self, name: str, word: str) -> None:
+        if word == "unsupported":
+            self.unsupported = True
+        self.of(name).put(word)
 
     def of(self, name):
         return self.said.setdefault(name, queue.Queue())
