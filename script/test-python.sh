@@ -1,8 +1,8 @@
 #!/bin/sh
 # Tests clients/python against a real server. With the argument "scenarios", it runs clients/scenarios
-# with all clients instead. Without Python 3.11 it is skipped, unless HOLDFAST_TEST_ALL is set. It
-# prefers Debian's Python, because some tests need Debian packages. HOLDFAST_TEST_PYTHON selects
-# another interpreter.
+# with all clients instead, and with "sweep", a sample of the sweep of outages. Without Python 3.11 it
+# is skipped, unless HOLDFAST_TEST_ALL is set. It prefers Debian's Python, because some tests need
+# Debian packages. HOLDFAST_TEST_PYTHON selects another interpreter.
 set -eu
 
 # run_tests PYTHON: run the client's tests. They mostly wait for other processes, so four files run
@@ -54,7 +54,7 @@ trap 'rm -rf "$work"' EXIT
 export HOLDFAST_TEST_SERVER="$work/holdfast" PYTHONDONTWRITEBYTECODE=1 MYPY_CACHE_DIR="$work/mypy"
 export CGO_ENABLED=0 # shares the build cache with make build
 go build -o "$HOLDFAST_TEST_SERVER" ./cmd/holdfast
-if [ "${1:-}" != scenarios ]; then
+if [ $# = 0 ]; then
 	cd clients/python
 	if [ -n "${HOLDFAST_TEST_ALL:-}" ] || { command -v mypy && command -v flake8; } >/dev/null; then
 		mypy
@@ -69,6 +69,12 @@ fi
 
 # The TypeScript client has already been compiled by its own tests.
 export PYTHONPATH="$PWD/clients/python"
+if [ "$1" = sweep ]; then
+	sample=75
+	[ -z "${HOLDFAST_TEST_QUICK:-}" ] || sample=0 # only the fixed cells
+	$python clients/scenarios/sweep.py --seed "${RAPID_SEED:-1}" --sample $sample
+	exit
+fi
 go build -C clients/scenarios -o "$work/driver" .
 HOLDFAST_TEST_CLOCK_SERVER=$(go run ./internal/test/faults/clockserver "$(mktemp -d "$work/clock.XXXXXX")")
 export HOLDFAST_TEST_CLOCK_SERVER

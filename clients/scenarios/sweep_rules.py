@@ -1,0 +1,68 @@
+"""The rules that every cell of sweep.py must keep. Each function that checks a
+rule returns its violations."""
+
+import itertools
+import time
+from collections.abc import Iterator
+
+from sweep_owners import Owner
+from sweep_servers import Deployment, PastHold
+
+# A client unlocks right after it has reported a loss, so the unlock may reach
+# the server before the report reaches the checker.
+_REPORT_DELAY = 0.25
+
+# The history's times are rounded.
+_ROUNDING = 0.01
+
+# The clients' cleanups end within 9 s, and may renew a lock to list it. A lock
+# that a client still keeps is renewed at least every 10 s.
+_CLEANUP_TIME = 9
+_RENEWAL_INTERVAL = 11
+
+
+def early_ends(owner: Owner, history: dict[str, PastHold]) -> Iterator[str]:
+    """No unlock or revocation ends a lock on which the program relies, and the
+    program is told before its lock expires."""
+    for token in history.keys() & owner.tokens:
+        end, until = history[token]
+        follows_report = owner.told < owner.stopped and end != "expired"
+        gap = owner.relied_until - until
+        if gap > (_REPORT_DELAY if follows_report else _ROUNDING):
+            rule = "told late" if end == "expired" else "released"
+            yield (
+                f"{rule}: {owner.name} relied on its lock for {gap:.2f} s "
+                f"after the lock's end ({end})"
+            )
+
+
+def overlaps(owners: list[Owner]) -> Iterator[str]:
+    """No two runs of a job overlap."""
+    runs = [owner for owner in owners if owner.is_job and owner.is_granted]
+    for one, other in itertools.combinations(runs, 2):
+        both_began = max(one.began, other.began)
+        gap = min(one.relied_until, other.relied_until) - both_began
+        if gap > _REPORT_DELAY:
+            yield f"overlap: {one.name} and {other.name} ran for {gap:.2f} s"
+
+
+def leftovers(deployment: Deployment, prefix: str) -> Iterator[str]:
+    """After the last call has returned, nothing is renewed or queued. A lock
+    may stay until its TTL ends."""
+    deadline = time.monotonic() + _CLEANUP_TIME + _RENEWAL_INTERVAL
+    while True:
+        locks = deployment.call(f"/locks?prefix={prefix}")["locks"]
+        locks = [lock for lock in locks if not is_done_marker(lock["key"])]
+        if not locks or time.monotonic() > deadline:
+            break
+        time.sleep(2)
+    for lock in locks:
+        for waiter in lock["waiters"]:
+            yield f"still queued: {lock['key']} {waiter}"
+        for holder in lock["holders"]:
+            if holder.get("heard", 0) < _RENEWAL_INTERVAL * 1000:
+                yield f"still renewed: {lock['key']} {holder}"
+
+
+def is_done_marker(key: str) -> bool:
+    return key.endswith("/done")
