@@ -1,6 +1,8 @@
 """A scenario driver for Python programs without asyncio; run.py describes the
-protocol. It uses threads, or gevent if that is its argument. It supports only
-the commands that pause_grid.py and sweep.py need."""
+protocol. It uses threads, or gevent if that is its argument. With the argument
+"on-lost", it passes that callback, without which a program learns of a loss
+only when it checks. It supports only the commands that pause_grid.py and
+sweep.py need."""
 
 import ctypes
 import queue
@@ -51,7 +53,9 @@ class Work:
         self.commands: queue.Queue[list[str]] = queue.Queue()
         self.must_give_up = False
         given = dict(word.split("=") for word in words if "=" in word)
-        options: dict[str, Any] = {"on_lost": self.on_lost}
+        options: dict[str, Any] = {}
+        if sys.argv[1:] == ["on-lost"]:
+            options["on_lost"] = self.on_lost
         for option in given.keys() & {"exp", "wait"}:
             options[option] = int(given[option]) / 1000
         if "within" in given:

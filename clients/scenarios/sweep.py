@@ -3,7 +3,8 @@
 A cell is one call of one client during one outage; sweep_cells.py lists the
 choices, and sweep_rules.py the rules. By default, this runs a whole round.
 Set HOLDFAST_TEST_SERVER to the absolute path of holdfast, and PYTHONPATH to
-that of clients/python. It needs Go, Redis, and clients/typescript/dist.
+that of clients/python. It needs Go, Redis, and a current build of
+clients/typescript.
 
 The table at the end counts the cells of each client:
 
@@ -51,6 +52,7 @@ MAX_MISSED = 0.05
 AT_ONCE = 250
 
 REPEAT = (
+    "make build && npm run build --prefix clients/typescript && "
     "HOLDFAST_TEST_SERVER=$PWD/bin/holdfast PYTHONPATH=$PWD/clients/python "
     "python3 clients/scenarios/sweep.py --cell"
 )
@@ -118,7 +120,7 @@ class Sweep:
             heading.append(f"(the checker stalled for {lag:.2f} s)")
         lines = [" ".join(heading), *outcome.violations, *outcome.details]
         if outcome.violations:
-            lines.append(f"to repeat it: make build && {REPEAT} {cell}")
+            lines.append(f"to repeat it: {REPEAT} {cell}")
         print("\n     ".join(lines) + "\n", end="", flush=True)
 
 
@@ -134,7 +136,7 @@ def set_up(cells: list[Cell]) -> Iterator[Setup]:
             subprocess.run(build, cwd=HERE, check=True)
         drivers = {
             "go": [f"{work}/driver"],
-            "threads": [sys.executable, f"{HERE}/driver_sync.py"],
+            "threads": [sys.executable, f"{HERE}/driver_sync.py", "on-lost"],
             "asyncio": [sys.executable, f"{HERE}/driver.py"],
             "typescript": ["node", f"{HERE}/driver.mjs"],
             "typescript-http": ["node", f"{HERE}/driver.mjs", "http"],

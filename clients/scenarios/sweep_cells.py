@@ -19,6 +19,7 @@ CALLS = (
     ("once", WAITS),  # a job for which a second machine waits
     ("slot", WAITS),  # the second of two slots
     ("cancelled", WAITS),  # a hold that is given up, and requested again
+    ("abandoned", ["finite", "endless"]),  # also gives up a queued request
 )
 
 MOMENTS = "connection", "request", "response", "renewal", "unlock"

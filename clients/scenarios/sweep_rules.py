@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 
 from sweep_owners import Owner
-from sweep_servers import Deployment, PastHold
+from sweep_servers import RIVAL, Deployment, PastHold
 
 # A client unlocks right after it has reported a loss, so the unlock may reach
 # the server before the report reaches the checker.
@@ -19,6 +19,10 @@ _ROUNDING = 0.01
 # that a client still keeps is renewed at least every 10 s.
 _CLEANUP_TIME = 9
 _RENEWAL_INTERVAL = 11
+
+# A `cancel` that is sent on a dead stream never arrives. The server closes the
+# stream after up to 45 s, and then reserves the queue position for 5 s.
+_DEAD_STREAM_TIME = 55
 
 
 def early_ends(owner: Owner, history: dict[str, PastHold]) -> Iterator[str]:
@@ -36,6 +40,16 @@ def early_ends(owner: Owner, history: dict[str, PastHold]) -> Iterator[str]:
             )
 
 
+def unrecorded(owner: Owner, history: dict[str, PastHold]) -> Iterator[str]:
+    """The history has every lock of the program, or `early_ends` would check
+    nothing. Only servers on Redis may fail to record a lock's end."""
+    if owner.is_granted and not owner.tokens:
+        yield f"unrecorded: {owner.name} has reported no lock tokens"
+    for token in owner.tokens:
+        if token not in history or history[token].end == "unknown":
+            yield f"unrecorded: the history lacks the end of {token}"
+
+
 def overlaps(owners: list[Owner]) -> Iterator[str]:
     """No two runs of a job overlap."""
     runs = [owner for owner in owners if owner.is_job and owner.is_granted]
@@ -46,22 +60,30 @@ def overlaps(owners: list[Owner]) -> Iterator[str]:
             yield f"overlap: {one.name} and {other.name} ran for {gap:.2f} s"
 
 
-def leftovers(deployment: Deployment, prefix: str) -> Iterator[str]:
+def leftovers(
+    deployment: Deployment, prefix: str, has_dead_streams: bool
+) -> Iterator[str]:
     """After the last call has returned, nothing is renewed or queued. A lock
-    may stay until its TTL ends."""
-    deadline = time.monotonic() + _CLEANUP_TIME + _RENEWAL_INTERVAL
+    may stay until its TTL ends, and a request until the server has noticed
+    that its stream is dead."""
+    began = time.monotonic()
     while True:
         locks = deployment.call(f"/locks?prefix={prefix}")["locks"]
         locks = [lock for lock in locks if not is_done_marker(lock["key"])]
-        if not locks or time.monotonic() > deadline:
+        waiters = [waiter for lock in locks for waiter in lock["waiters"]]
+        holders = [holder for lock in locks for holder in lock["holders"]]
+        holders = [holder for holder in holders if holder["uid"] != RIVAL]
+        limit = _CLEANUP_TIME + _RENEWAL_INTERVAL
+        if waiters and has_dead_streams:
+            limit = _DEAD_STREAM_TIME
+        if not (waiters or holders) or time.monotonic() - began > limit:
             break
         time.sleep(2)
-    for lock in locks:
-        for waiter in lock["waiters"]:
-            yield f"still queued: {lock['key']} {waiter}"
-        for holder in lock["holders"]:
-            if holder.get("heard", 0) < _RENEWAL_INTERVAL * 1000:
-                yield f"still renewed: {lock['key']} {holder}"
+    for waiter in waiters:
+        yield f"still queued: {waiter}"
+    for holder in holders:
+        if holder.get("heard", 0) < _RENEWAL_INTERVAL * 1000:
+            yield f"still renewed: {holder}"
 
 
 def is_done_marker(key: str) -> bool:

@@ -14,6 +14,9 @@ from typing import Any, NamedTuple
 from owners import TIMEOUT
 from tests.harness import Server, eventually, reserve
 
+# The uid of the checker's own locks.
+RIVAL = "rival"
+
 # How long the checker waits for one server before it tries the next.
 _ATTEMPT_TIMEOUT = 5
 
@@ -95,13 +98,15 @@ class Deployment:
         return json.loads(_request(self.servers, path, body))
 
     def history(self, prefix: str) -> dict[str, PastHold]:
-        """Returns the locks under a prefix, by their KEY@VERSION."""
+        """Returns the clients' locks under a prefix, by their KEY@VERSION."""
         # Each server on Redis has only a part of the history. A follower's
         # history may lag, or start late if it had to copy the leader's state.
         holds: dict[str, PastHold] = {}
         for server in self.servers:
             page = _request([server], f"/history?prefix={prefix}&limit=1000")
             for hold in json.loads(page)["holds"]:
+                if hold["uid"] == RIVAL:
+                    continue
                 token = "{key}@{version}".format(**hold)
                 if token in holds and holds[token].end not in ("", "unknown"):
                     continue

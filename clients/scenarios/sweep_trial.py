@@ -13,7 +13,7 @@ import sweep_rules
 from sweep_cells import SERVER_FAULTS, Cell
 from sweep_owners import Owner, Program
 from sweep_relay import Outage
-from sweep_servers import Deployment, PastHold
+from sweep_servers import RIVAL, Deployment, PastHold
 
 # How long a program works after both its grant and the outage, in seconds. The
 # cleanups of earlier attempts end within this time.
@@ -118,7 +118,6 @@ class Trial:
             for owner in reversed(program.owners.values()):
                 program.finish(owner)
         self.outcome.ended = time.time()
-        self.release_rival_lock()
         self.check()
 
     def arm(self, *moments: str) -> None:
@@ -130,16 +129,12 @@ class Trial:
             "queued": {"keys": self.key},
             "shared": {"keys": self.key, "mode": "shared", "limit": 2},
             "slot": {"keys": f"{self.key}/0"},
+            "abandoned": {"keys": f"{self.key}-busy"},
         }.get(self.cell.call)
         if request:
             self.rival_tokens = self.deployment.call(
-                "/lock", uid="rival", exp=_LONG_MS, **request
+                "/lock", uid=RIVAL, exp=_LONG_MS, **request
             )["tokens"]
-
-    def release_rival_lock(self) -> None:
-        tokens, self.rival_tokens = self.rival_tokens, []
-        if tokens:
-            self.deployment.call("/unlock", uid="rival", tokens=tokens)
 
     def prepare(self) -> bool:
         """Connects the client, and acquires the outer lock of a nested call.
@@ -161,7 +156,7 @@ class Trial:
             time.sleep(max(0, lock["holders"][0]["due"] / 1000 - 0.7))
         return True
 
-    def call(self, name: str) -> Owner:
+    def call(self, name: str, suffix: str = "") -> Owner:
         verb, *words = {
             "nested": ["hold", "within=outer"],
             "shared": ["hold", "mode=shared", "limit=2"],
@@ -169,29 +164,29 @@ class Trial:
             "slot": ["hold", "slots=2"],
         }.get(self.cell.call, ["hold"])
         words += [f"exp={self.cell.ttl}000", *_WAIT_OPTIONS[self.cell.wait]]
-        return self.program.call(name, verb, self.key, *words)
+        return self.program.call(name, verb, self.key + suffix, *words)
 
     def make_calls(self) -> None:
         """Returns once the outage has started, and no call is waiting."""
         cell, program = self.cell, self.program
         self.arm("request", "response")
+        if cell.call == "abandoned":
+            self.call("waiter", "-busy")
         first = self.call("first")
         if cell.call == "queued":
             self.let_rival_leave()
-        if cell.moment in ("renewal", "unlock"):
-            if not program.await_grant(first):
-                return
+        if cell.moment in ("renewal", "unlock") and program.await_grant(first):
             self.arm("renewal", "unlock")
-        if cell.moment == "unlock":
+        if cell.moment == "unlock" and first.is_granted:
             program.stop(first)
         elif cell.call == "once" and program.await_grant(first):
             urls = [server.url for server in self.deployment.servers]
             machine = self.start_program("run", urls)
             machine.call("other-machine", "once", self.key, str(_LONG_MS))
         self.outage.started.wait(cell.ttl + 5)
-        if cell.call == "cancelled":
+        if cell.call in ("cancelled", "abandoned"):
             time.sleep(cell.length / 2)
-            program.give_up(first)
+            program.give_up(program.owners.get("waiter", first))
         # The first call's late messages must not end the lock of the second.
         if cell.call == "cancelled" or cell.moment == "unlock":
             program.await_grant(self.call("second"))
@@ -205,15 +200,19 @@ class Trial:
             time.sleep(self.cell.length / 4)
         else:
             time.sleep(0.5)
-        self.release_rival_lock()
+        self.deployment.call("/unlock", uid=RIVAL, tokens=self.rival_tokens)
 
     def check(self) -> None:
         violations = self.outcome.violations
-        violations += sweep_rules.leftovers(self.deployment, self.key)
+        violations += sweep_rules.leftovers(
+            self.deployment, self.key, self.cell.fault == "blackhole"
+        )
         self.history = self.deployment.history(self.key)
         violations += sweep_rules.overlaps(self.owners)
         for owner in self.owners:
             violations += sweep_rules.early_ends(owner, self.history)
+            if self.cell.deployment != "redis":
+                violations += sweep_rules.unrecorded(owner, self.history)
         self.take_notes()
 
     def take_notes(self) -> None:
@@ -225,9 +224,8 @@ class Trial:
             if owner.told < owner.stopped:
                 notes.add("lost")
                 lost.update(owner.tokens)
-            for token in owner.tokens:
-                if token not in history or history[token].end == "unknown":
-                    notes.add("unknown")
+            if any(sweep_rules.unrecorded(owner, history)):
+                notes.add("unknown")
         for token in history.keys() - lost:
             is_marker = sweep_rules.is_done_marker(token.rpartition("@")[0])
             if history[token].end in ("", "expired") and not is_marker:
