@@ -89,7 +89,9 @@ class Deployment:
                 self._add(url, prefix)
 
     def _add(self, *flags: str) -> None:
-        server = Server("--host=127.0.0.1", "--busy-poll=0", *flags)
+        # The port stays reserved, so no other cell takes it during a restart.
+        flags = "--host=127.0.0.1", "--busy-poll=0", *flags
+        server = Server(*flags, port=free_port())
         self.servers.append(server)
         _request([server], "/readyz")
 
