@@ -5,7 +5,7 @@ import socket
 import subprocess
 import sys
 import tempfile
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -38,6 +38,14 @@ async def pass_through(request, call_next):
 def replace(code, old, new):
     assert old in code, f"the example no longer contains {old!r}"
     return code.replace(old, new)
+
+
+def await_response(port):
+    """Waits until Uvicorn serves requests. If SIGTERM arrives before that,
+    older versions exit without running the shutdown code of the lifespan."""
+    with closing(HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
+        connection.request("GET", "/")
+        connection.getresponse().read()
 
 
 @needs("fastapi")
@@ -82,9 +90,11 @@ class FastAPIExamplesTest(TestCase):
         return replace(code, '"scheduler", schedule', arguments)
 
     def test_shutdown_hands_the_leadership_over(self):
-        first, _, first_log = self.serve(self.election("handover"))
+        first, port, first_log = self.serve(self.election("handover"))
+        await_response(port)
         eventually(lambda: "leading" in first_log.read_text(), 60)
-        second, _, second_log = self.serve(self.election("handover"))
+        second, port, second_log = self.serve(self.election("handover"))
+        await_response(port)
         self.await_owners("handover", 1, 1)
         self.assertEqual(second_log.read_text(), "")
         first.terminate()
