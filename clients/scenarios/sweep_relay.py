@@ -7,6 +7,7 @@ import socket
 import struct
 import threading
 import time
+from concurrent.futures import Future, ThreadPoolExecutor
 
 from balancer import MESSAGE
 from sweep_cells import Cell
@@ -32,7 +33,8 @@ class Outage:
         self._mutex = threading.Lock()  # guards the start and the next two
         self._trigger = ""  # the event that starts the outage
         self._steps_left = cell.step
-        self._recoveries: list[threading.Timer] = []
+        self._pool = ThreadPoolExecutor(len(servers))
+        self._recoveries: list[Future[None]] = []
         self.relays = [Relay(server, self) for server in servers]
 
     def arm(self, event: str) -> None:
@@ -54,10 +56,12 @@ class Outage:
         self.end = self.start + self.cell.length
         for relay in self.relays if self.cell.scope == "all" else [in_use]:
             relay.fail()
-            recovery = threading.Timer(self.end - time.time(), relay.recover)
-            recovery.start()
-            self._recoveries.append(recovery)
+            self._recoveries.append(self._pool.submit(self._recover, relay))
         self.started.set()
+
+    def _recover(self, relay: "Relay") -> None:
+        time.sleep(max(0, self.end - time.time()))
+        relay.recover()
 
     def held_until(self, is_old: bool, is_response: bool) -> float:
         """Returns the time until which a failed relay holds data back."""
@@ -77,15 +81,17 @@ class Outage:
         return old if is_old else new
 
     def wait_until_over(self) -> None:
-        """Disarms the outage, and waits for its end if it has started."""
+        """Disarms the outage, and waits for its end if it has started. Raises
+        the error of a recovery that has failed."""
         self.arm("")
         for recovery in self._recoveries:
-            recovery.join()
+            recovery.result()
         if self.started.is_set() and self.cell.fault == "late":
             time.sleep(max(0, self.end + _LATE - time.time()))
 
     def close(self) -> None:
-        self.wait_until_over()
+        self.arm("")
+        self._pool.shutdown()
         for relay in self.relays:
             relay.close()
 
@@ -128,7 +134,8 @@ class Relay(Proxy):
 
     def close(self) -> None:
         self._closed.set()
-        self.listener.shutdown(socket.SHUT_RDWR)
+        with contextlib.suppress(OSError):  # its recovery may have failed
+            self.listener.shutdown(socket.SHUT_RDWR)
         while alive := [t for t in self.threads if t.is_alive()]:
             self.cut()  # a thread may just have opened another connection
             alive[0].join(0.1)
