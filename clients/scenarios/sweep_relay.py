@@ -90,10 +90,12 @@ class Outage:
             time.sleep(max(0, self.end + _LATE - time.time()))
 
     def close(self) -> None:
-        self.arm("")
-        self._pool.shutdown()
-        for relay in self.relays:
-            relay.close()
+        try:
+            self.wait_until_over()
+        finally:
+            self._pool.shutdown()
+            for relay in self.relays:
+                relay.close()
 
 
 class Relay(Proxy):
