@@ -315,15 +315,16 @@ class Scenario:
         def waited():
             return [waiter.waited for waiter in self.locks.get(key).waiters]
 
-        def sent_again():
-            since_cut = time.monotonic() - cut
-            return any(seconds <= since_cut + 0.5 for seconds in waited())
-
         # Clients assume a proxy timeout only after a wait of at least 1 s.
         self.wait_until(lambda: any(seconds > 1.2 for seconds in waited()))
-        cut = time.monotonic()
+        # A retry that inherits the queue position cannot be told apart from
+        # the first request. Delay it until the server has dropped the
+        # position, which the `busy` setup reserves for only 1 ms.
+        self.proxy.freeze()
         self.proxy.cut()
-        self.wait_until(sent_again)
+        self.wait_until(lambda: not waited())
+        self.proxy.running.set()
+        self.wait_until(lambda: bool(waited()))
 
     def detour(self):
         paths = []
