@@ -67,6 +67,18 @@ def start_thread(function: Callable[..., object], *arguments: object) -> None:
     )
 
 
+def sleep_in_thread(seconds: float) -> None:
+    """Like time.sleep, for a short-lived thread of `start_thread`.
+
+    After gevent's patch_all(thread=False), that thread is a native one, and
+    time.sleep would leak the descriptors of a new event loop in it. A mutex of
+    `_thread` is patched only if the threads are.
+    """
+    mutex = _thread.allocate_lock()
+    mutex.acquire()
+    mutex.acquire(True, seconds)
+
+
 def start_callback_thread(callback: Callable[[], object]) -> None:
     """Like `start_thread`, but for a user's callback. It uses
     threading.Thread, so that threading.excepthook sees its exceptions."""

@@ -7,10 +7,9 @@ is ready, on behalf of all requests.
 
 import contextlib
 import os
-import time
 
 from . import _clock
-from ._background import start_thread
+from ._background import sleep_in_thread, start_thread
 from ._retries import MAX_SILENCE
 from ._service import Ping, Service
 
@@ -53,7 +52,7 @@ def _run(service: Service) -> None:
             return  # another thread is checking
         try:
             delay = due - _clock.now()
-            time.sleep(delay if delay > 0 else _check(service))
+            sleep_in_thread(delay if delay > 0 else _check(service))
         finally:
             service.recovery_turn.append(True)
 

@@ -22,8 +22,10 @@ class PatienceTest(unittest.TestCase):
         self.enterContext(
             mock.patch("holdfast_lock._clock.now", lambda: self.now)
         )
-        time = self.enterContext(mock.patch("holdfast_lock._recovery.time"))
-        time.sleep = lambda _: threading.Event().wait(0.001)
+        self.enterContext(mock.patch(
+            "holdfast_lock._recovery.sleep_in_thread",
+            lambda _: threading.Event().wait(0.001),
+        ))
         self.service = Service(Client("127.0.0.1", patience=5)._settings)
         self.service.send_ping = self.respond
         request = Request([{"key": "a", "mode": "exclusive"}], 9, None)
