@@ -23,7 +23,8 @@ const outageFailures = 8
 // limit needs its own transport, because waiting lock requests would use up the connections.
 func (c *Caller) addFallback(t *http.Transport) {
 	limited := c.newTransport()
-	limited.Proxy, limited.TLSClientConfig = t.Proxy, t.TLSClientConfig
+	limited.Proxy = t.Proxy
+	c.useTLS(limited, t.TLSClientConfig)
 	limited.MaxConnsPerHost = maxFallbackConns
 	c.fallbacks[t] = limited
 }

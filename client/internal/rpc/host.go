@@ -85,7 +85,7 @@ func (c *Caller) connectTo(server *url.URL, secure *tls.Config) func(address str
 		secure = secure.Clone()
 		secure.ServerName = server.Hostname()
 	}
-	transport.TLSClientConfig = secure
+	c.useTLS(transport, secure)
 	c.transports = append(c.transports, transport)
 	c.addFallback(transport)
 	return func(address string) *endpoint {
