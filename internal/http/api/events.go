@@ -11,7 +11,12 @@ import (
 	"holdfast/internal/wire"
 )
 
-var typeEvents = []string{"text/event-stream"}
+var (
+	typeEvents = []string{"text/event-stream"}
+	// uncompressed is a value of Cache-Control. If HAProxy compresses the stream, it holds back the
+	// end of each event until the next write.
+	uncompressed = []string{"no-store, no-transform"}
+)
 
 // events handles GET /events. It streams events until the client disconnects, the server stops, or
 // the store fails. The client can resume with Last-Event-ID.
@@ -31,8 +36,14 @@ func (h *Handler) events(x *exchange) error {
 	if err != nil {
 		return err
 	}
+	x.writer.Header()["Cache-Control"] = uncompressed
 	x.startStreaming(typeEvents)
 	if x.request.Method == http.MethodHead {
+		return nil
+	}
+	// If Caddy may compress a response, it holds back the header until the body begins. The client
+	// would take that for a server that does not respond.
+	if x.request.Header.Get("Accept-Encoding") != "" && !x.send([]byte(wire.Heartbeat)) {
 		return nil
 	}
 	h.eventStreams.Add(1)
