@@ -142,8 +142,9 @@ func TestContextEndsBeforeTheHold(t *testing.T) {
 			cut := time.Now()
 			<-held.Context().Done()
 			lasted := time.Since(cut)
+			time.Sleep(exp / 20) // half of the margin in which the work must stop
 			if w.holder() != held.UID() {
-				t.Errorf("exp %v: the hold ended before its context", exp)
+				t.Errorf("exp %v: the hold ended before its work could stop", exp)
 			}
 			if lasted < exp/2 || lasted >= exp {
 				t.Errorf("exp %v: the context ended after %v", exp, lasted)

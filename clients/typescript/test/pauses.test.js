@@ -187,6 +187,30 @@ suite("with blocking steps of 1 s, a lock", { timeout: 120_000, skip }, () => {
   });
 });
 
+suite("the TTL counts from the request of a renewal", () => {
+  for (const [name, delay] of [
+    ["whose response is slow", 1_500],
+    ["whose response is read after its timeout", 2_100],
+  ]) {
+    test(name, async (t) => {
+      const advance = useVirtualTime(t);
+      const body = () => Response.json({ uid: "worker", tokens: [{ key: "report", version: 1 }] });
+      let renewed; // when the only successful renewal was sent
+      const fetch = async (url, init) => {
+        if (url.pathname !== "/extend") return body();
+        if (renewed !== undefined) return respond(init, undefined, body);
+        renewed = Date.now();
+        return respond({ signal: new AbortController().signal }, delay, body);
+      };
+      const hold = await new Holdfast("http://127.0.0.1:3000", { fetch }).hold("report", { exp: 10_000 });
+      await advance(7_000);
+      const usable = Date.now() + hold.left() - renewed;
+      await advance(10_000);
+      assert.ok(usable > 8_000 && usable <= 9_000, `the lock is used for ${usable} ms after the request`);
+    });
+  }
+});
+
 suite("a timeout", () => {
   for (const [name, pause, expected] of [
     ["is not longer than requested if the program runs", 0, 2_000],
