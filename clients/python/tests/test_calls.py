@@ -1,6 +1,7 @@
 """The calls besides hold."""
 
 import asyncio
+import dataclasses
 import threading
 import unittest
 from unittest import mock
@@ -18,6 +19,14 @@ class CallsTest(TestCase):
         self.assertEqual(self.locks.extend(grant, 60), grant.tokens)
         self.assertEqual(self.locks.unlock(grant), ["a", "b"])
         self.assertEqual(self.locks.extend(grant, 60), ())
+
+    def test_extend_defaults_to_the_ttl_of_the_grant(self):
+        grant = self.locks.lock("a", exp=30)
+        self.addCleanup(self.locks.unlock, grant)
+        self.locks.extend(dataclasses.replace(grant, exp=600))
+        self.assertGreater(self.locks.get("a").holders[0].exp, 500)
+        with self.locks.hold("b") as held:
+            self.assertEqual(self.locks.extend(held), held.tokens)
 
     def test_list_get_and_check(self):
         names = [f"list/{n:04}" for n in range(1200)]
