@@ -27,6 +27,9 @@ export interface ElectionClient {
   get(key: string, options: GetOptions): Promise<Lock>;
 }
 
+/** The options with which candidates call `hold`. It gives them a marked uid. A program that wraps or mocks `hold` sees no difference. */
+export const candidacies = new WeakSet<HoldOptions>();
+
 /** After a leadership of more ms than this, the next campaign begins without a pause. */
 const shortLeadership = 2_000;
 
@@ -80,7 +83,9 @@ export class Election {
       if (!this.#hold.signal.aborted) return this.#hold;
       await this.#hold.unlock({ signal }); // it may still exist on the server
     }
-    this.#hold = await this.#client.hold(this.#key, { ...this.#options, signal });
+    const options = { ...this.#options, signal };
+    candidacies.add(options);
+    this.#hold = await this.#client.hold(this.#key, options);
     return this.#hold;
   }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/candidate"
 	"holdfast/internal/locks/table"
 	"holdfast/internal/platform/stats"
 )
@@ -14,8 +15,9 @@ func (e *Engine) Stats() stats.Locks {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	locks := stats.Locks{Counts: e.counts, Holds: e.table.Holds(), Waiters: e.table.Waiters()}
-	e.table.EachPosition(func(position uint64) bool {
+	e.table.EachRequest(func(position uint64, uid, note string) bool {
 		q, waitsHere := e.queue[position]
+		waitsHere = waitsHere && !candidate.Is(uid, note)
 		if waitsHere {
 			locks.OldestWaiter = time.Since(q.since)
 		}

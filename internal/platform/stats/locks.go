@@ -38,5 +38,5 @@ type Locks struct {
 	*Counts
 	Holds        int
 	Waiters      int           // queued requests
-	OldestWaiter time.Duration // age of the oldest request waiting at this server; zero if none
+	OldestWaiter time.Duration // age of the oldest request waiting at this server, except candidates; zero if none
 }

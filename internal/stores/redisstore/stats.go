@@ -7,6 +7,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"holdfast"
+	"holdfast/internal/locks/candidate"
 	"holdfast/internal/platform/stats"
 )
 
@@ -81,7 +82,9 @@ func (s *Store) oldestWaiter() (oldest time.Duration) {
 	s.waiters.mu.Lock()
 	defer s.waiters.mu.Unlock()
 	for _, w := range s.waiters.byTicket {
-		oldest = max(oldest, time.Since(w.since))
+		if w.lastRequest == nil || !candidate.Is(w.uid, w.lastRequest.Note) {
+			oldest = max(oldest, time.Since(w.since))
+		}
 	}
 	return oldest
 }
