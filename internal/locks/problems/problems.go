@@ -25,6 +25,7 @@ const (
 	NodeDiskFailed      Code = "node_disk_failed"
 	PeerConnectionsFail Code = "peer_connections_fail"
 	RedisFull           Code = "redis_full"
+	TableNearlyFull     Code = "table_nearly_full"
 	StoreSlow           Code = "store_slow"
 	Unauthenticated     Code = Code(holdfast.CodeUnauthenticated)
 	Forbidden           Code = Code(holdfast.CodeForbidden)
@@ -38,7 +39,7 @@ const MaxHolds = Code(rejections.MaxHolds)
 // Codes lists every Code.
 var Codes = slices.Concat(
 	[]Code{
-		NotReady, NodeUnreachable, NodeDiskFailed, PeerConnectionsFail, RedisFull, StoreSlow,
+		NotReady, NodeUnreachable, NodeDiskFailed, PeerConnectionsFail, RedisFull, TableNearlyFull, StoreSlow,
 		Unauthenticated, Forbidden, ReloadFailed, CertificateExpires,
 	},
 	lists.Map(rejections.Reasons, func(reason rejections.Reason) Code { return Code(reason) }),

@@ -29,6 +29,8 @@ type State struct {
 	MaxHolds int            // this server's limit; zero means none
 	Count    holdfast.Count // the size of the lock table; zero if unknown
 
+	StaysNearlyFull bool // [IsNearlyFull] has been true for longer than a short peak
+
 	Rejections []rejections.Stats
 	Lockouts   []rejections.Lockout
 
@@ -62,6 +64,10 @@ func (s *State) storeProblems() (list []Problem) {
 	}
 	if s.tableIsFull() {
 		list = append(list, plain(MaxHolds, fmt.Sprintf("the limit of %d locks (MAX_HOLDS) is reached, so new locks are rejected", s.MaxHolds)))
+	} else if s.StaysNearlyFull && IsNearlyFull(s.Count, s.MaxHolds) && !s.Follower { // only the leader's limit applies
+		// The message has no current count, so that it is the same on all servers.
+		const message = "at least %d%% of the limit of %d locks (MAX_HOLDS) is in use, including the done markers of jobs"
+		list = append(list, plain(TableNearlyFull, fmt.Sprintf(message, nearlyFullPercent, s.MaxHolds)))
 	}
 	if s.RedisFull {
 		list = append(list, plain(RedisFull, "the Redis backend is full, so new locks are rejected"))
@@ -80,6 +86,13 @@ func (s *State) tableIsFull() bool {
 		return false // only the leader's limit applies, and that limit is evidently higher
 	}
 	return s.MaxHolds > 0 && size >= s.MaxHolds
+}
+
+const nearlyFullPercent = 80
+
+// IsNearlyFull reports whether a lock table of the given size is close to a limit, or beyond it.
+func IsNearlyFull(size holdfast.Count, limit int) bool {
+	return float64(size.Holds+size.Waiters)*100 >= float64(limit)*nearlyFullPercent
 }
 
 // isUnreachable follows the name of the node in a problem with the code NodeUnreachable.

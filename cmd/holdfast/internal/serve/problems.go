@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast"
@@ -26,6 +27,11 @@ const (
 
 	// maxReuseTime is the age above which such a result is not even used while it is being updated.
 	maxReuseTime = 5 * time.Second
+
+	// The lock table is reported as nearly full once every sample for nearlyFullAfter has found it so. A
+	// short peak therefore causes no alert, even if it always coincides with a scheduled check.
+	nearlyFullAfter     = time.Minute
+	tableSampleInterval = 5 * time.Second
 )
 
 // health collects the state from which package problems derives the server's problems. It is safe
@@ -40,6 +46,8 @@ type health struct {
 
 	nodes        reused[raftstore.Health]
 	certificates reused[map[string]certs.Expiry]
+
+	fullSamples atomic.Int64 // how many consecutive samples have found the lock table nearly full
 }
 
 // reused is the result of a slow query that concurrent readers share. The zero value is ready to use.
@@ -116,7 +124,7 @@ func (h *health) ownState(ctx context.Context) problems.State {
 		Rejections: h.rejections.Stats(), Lockouts: h.rejections.Lockouts(),
 	}
 	if s.MaxHolds > 0 && s.NotReady == "" {
-		s.Count = h.count(ctx)
+		s.Count, s.StaysNearlyFull = h.count(ctx), h.fullSamples.Load() > int64(nearlyFullAfter/tableSampleInterval)
 	}
 	switch backend := h.store.backend.(type) {
 	case *raftstore.Store:
@@ -139,6 +147,17 @@ func (h *health) count(ctx context.Context) holdfast.Count {
 		return holdfast.Count{}
 	}
 	return count
+}
+
+// sampleTable updates h.fullSamples until ctx is done.
+func (h *health) sampleTable(ctx context.Context) {
+	for range every(ctx, tableSampleInterval) {
+		if problems.IsNearlyFull(h.count(ctx), h.maxHolds) {
+			h.fullSamples.Add(1)
+		} else {
+			h.fullSamples.Store(0)
+		}
+	}
 }
 
 func addRaft(s *problems.State, node *raftstore.Store) {
