@@ -144,3 +144,104 @@ func (s withoutRenewalTimes) GetLimited(ctx context.Context, key string, limit i
 	}
 	return lock, err
 }
+
+// slowReads takes a snapshot of a key, and returns it after a delay. Every failEvery-th read fails.
+type slowReads struct {
+	storeapi.Store
+	delay     time.Duration
+	failEvery int64
+	reads     atomic.Int64
+}
+
+func (s *slowReads) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
+	lock, err := s.Store.GetLimited(ctx, key, limit)
+	time.Sleep(s.delay)
+	if n := s.reads.Add(1); s.failEvery > 0 && n%s.failEvery == 0 {
+		return holdfast.Lock{}, context.DeadlineExceeded
+	}
+	return lock, err
+}
+
+// Many connections close within a short time, so they share reads. Every second owner renews its hold
+// through another server, each time just before a grace period ends.
+func TestSharedReadsReleaseOnlyUnrenewedHolds(t *testing.T) {
+	const count = 200
+	for _, failEvery := range []int64{0, 2, 3} {
+		withReaders(t, count, func(t *testing.T, r *Runner, first *Connection, store *holderCounter) {
+			slow := &slowReads{Store: store, delay: 20 * time.Millisecond, failEvery: failEvery}
+			r.bound.service = slow
+			var want []string
+			for i, hold := range r.bound.holdsOf(first) {
+				c := new(Connection)
+				r.bound.renewed(c, true, hold.uid, []holdfast.Token{hold.token}, time.Hour)
+				closed := time.Duration(i) * time.Millisecond
+				time.AfterFunc(closed, func() { r.ConnectionClosed(c) })
+				if i%2 == 0 {
+					want = append(want, hold.uid)
+					go func() {
+						time.Sleep(closed)
+						for range 30 {
+							time.Sleep(r.BindGrace - time.Millisecond)
+							if _, err := store.Extend(t.Context(), holdfast.ExtendRequest{UID: hold.uid, Exp: time.Hour}); err != nil {
+								t.Error(err)
+							}
+						}
+					}()
+				}
+			}
+			time.Sleep(time.Minute)
+			got := owners(t, store)
+			slices.Sort(got)
+			slices.Sort(want)
+			if !slices.Equal(got, want) || r.BoundHolds() != 0 {
+				t.Errorf("failEvery %d: got %d owners and %d bound holds, want the %d that renewed and 0", failEvery, len(got), r.BoundHolds(), len(want))
+			}
+			if reads := slow.reads.Load(); failEvery == 0 && reads > count/4 {
+				t.Errorf("got %d reads for %d connections, want them to be shared", reads, count)
+			}
+		})
+	}
+}
+
+// The owner's connection closes while another connection reads the key. The owner renews only once,
+// through another server, before that read has ended. A later read would miss the renewal.
+func TestRenewalDuringAnotherConnectionsReadKeepsBoundHold(t *testing.T) {
+	withReaders(t, 2, func(t *testing.T, r *Runner, first *Connection, store *holderCounter) {
+		r.bound.service = &slowReads{Store: store, delay: 20 * time.Millisecond}
+		hold, second := r.bound.holdsOf(first)[0], new(Connection)
+		r.bound.renewed(second, true, hold.uid, []holdfast.Token{hold.token}, time.Hour)
+		time.Sleep(time.Minute)
+		r.ConnectionClosed(first)
+		time.Sleep(time.Millisecond)
+		r.ConnectionClosed(second)
+		time.Sleep(10 * time.Millisecond)
+		if _, err := store.Extend(t.Context(), holdfast.ExtendRequest{UID: hold.uid, Exp: time.Hour}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * r.BindGrace)
+		if got := owners(t, store); !slices.Equal(got, []string{hold.uid}) {
+			t.Errorf("got the owners %v, want [%s]", got, hold.uid)
+		}
+	})
+}
+
+// The owner renews on its connection and dies while another connection reads the key. That read lacks
+// the renewal, so it must not serve as the first reading.
+func TestRenewalJustBeforeTheCloseDoesNotKeepBoundHold(t *testing.T) {
+	withReaders(t, 2, func(t *testing.T, r *Runner, first *Connection, store *holderCounter) {
+		r.bound.service = &slowReads{Store: store, delay: 20 * time.Millisecond}
+		hold, second := r.bound.holdsOf(first)[0], new(Connection)
+		time.Sleep(time.Minute)
+		r.ConnectionClosed(first)
+		time.Sleep(time.Millisecond)
+		if _, err := store.Extend(t.Context(), holdfast.ExtendRequest{UID: hold.uid, Exp: time.Hour}); err != nil {
+			t.Fatal(err)
+		}
+		r.bound.renewed(second, true, hold.uid, []holdfast.Token{hold.token}, time.Hour)
+		r.ConnectionClosed(second)
+		time.Sleep(5 * r.BindGrace)
+		if got := owners(t, store); len(got) != 0 {
+			t.Errorf("got the owners %v, want none", got)
+		}
+	})
+}
