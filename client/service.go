@@ -94,14 +94,12 @@ func (c *Client) lock(ctx context.Context, req holdRequest) (holdfast.Grant, rpc
 		return holdfast.Grant{}, rpc.Outcome{}, err
 	}
 	call := &rpc.Call{Op: wire.OpLock, Lock: normal, Bind: req.bind, RequestID: req.requestID, Timeout: req.patience, Final: req.final}
-	body, err := c.caller.Do(ctx, call)
-	if err != nil {
+	if _, err := c.caller.Do(ctx, call); err != nil {
 		rejection, rejected := errors.AsType[*holdfast.Error](err)
 		call.Abandoned = call.Abandoned || rejected && rejection.OutcomeUnknown
 		return holdfast.Grant{}, call.Outcome, c.annotateSelfBlock(ctx, err)
 	}
-	grant, err := wire.ReadGrantOf(body, normal.Keys)
-	return grant, call.Outcome, err
+	return call.Grant, call.Outcome, nil
 }
 
 // Unlock releases the holds that match req exactly, and returns their keys. If a response is lost
@@ -228,9 +226,11 @@ func (c *Client) extend(ctx context.Context, req holdfast.ExtendRequest, bind bo
 	}); err != nil {
 		return holdfast.Extension{}, 0, err
 	}
-	call := &rpc.Call{Op: wire.OpExtend, Bind: bind, Body: func(dst []byte) []byte { return wire.AppendExtend(dst, req) }}
-	extension, err := callAndDecode(ctx, c, call, wire.ReadExtension)
-	return extension, call.Grace, err
+	call := &rpc.Call{Op: wire.OpExtend, Bind: bind, Extend: req}
+	if _, err := c.send(ctx, call); err != nil {
+		return holdfast.Extension{}, 0, err
+	}
+	return call.Extension, call.Grace, nil
 }
 
 // Check reports whether any of the keys is held.

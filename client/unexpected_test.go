@@ -26,6 +26,10 @@ var foreignAnswers = map[string]line{
 	"login in JSON":     {status: 200, body: `{"login":"https://login.example.com"}`},
 	"401 of a proxy":    {status: 401, body: "Unauthorized\n"},
 	"redirect to login": {status: 302, location: "https://login.example.com/?state=secret"},
+	"no lock tokens":    {status: 200, body: `{"tokens":[]}`},
+	"other tokens":      {status: 200, body: `{"tokens":["hello","world"]}`},
+	"another key":       {status: 200, body: `{"tokens":[{"key":"y","version":7}]}`},
+	"no fencing token":  {status: 200, body: `{"tokens":[{"key":"x"}]}`},
 }
 
 func TestCallGoesOnAfterTheAnswerOfAnotherService(t *testing.T) {
@@ -54,6 +58,22 @@ func TestCallGoesOnAfterTheAnswerOfAnotherService(t *testing.T) {
 					t.Errorf("force: asked %s, got %v", s.hosts(), err)
 				}
 			})
+		})
+	}
+}
+
+func TestForeignTokensRenewNothing(t *testing.T) {
+	for _, body := range []string{`{"tokens":[{}]}`, `{"tokens":[{"key":"x","version":8}]}`, `{"tokens":[{"key":"y","version":7}]}`} {
+		withScript(t, "a", []line{isGranted, {status: 200, body: body}}, func(t *testing.T, c *client.Client, _ *script) {
+			held, err := c.Hold(t.Context(), holdfast.Keys("x"), client.Exp(9*time.Second))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer held.Unlock(t.Context())
+			time.Sleep(9 * time.Second)
+			if err := held.Err(); !errors.Is(err, client.ErrLost) || !strings.Contains(err.Error(), "not from a lock service") {
+				t.Errorf("%s: got %v after the TTL, want a lost lock that names the response", body, err)
+			}
 		})
 	}
 }

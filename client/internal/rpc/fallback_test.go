@@ -162,5 +162,5 @@ func callerWithLostStream(t *testing.T, holds int64, proxy http.HandlerFunc) *Ca
 }
 
 func emptyRenewal() *Call {
-	return &Call{Op: wire.OpExtend, Body: func(dst []byte) []byte { return append(dst, "{}"...) }}
+	return &Call{Op: wire.OpExtend}
 }

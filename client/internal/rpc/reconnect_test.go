@@ -41,7 +41,9 @@ func TestNameWithSeveralAddressesGetsNewConnections(t *testing.T) {
 func TestWaitingLockSkipsAnAddressThatRejectsItsStream(t *testing.T) {
 	withAddresses(t, "10.0.0.1 10.0.0.2", func(t *testing.T, c *cluster) {
 		c.serve("10.0.0.1", noLeader)
-		c.serve("10.0.0.2", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte(`{"tokens":[]}`)) })
+		c.serve("10.0.0.2", func(w http.ResponseWriter, _ *http.Request) {
+			w.Write([]byte(`{"tokens":[{"key":"x","version":7}]}`))
+		})
 		caller := c.caller(DefaultTimeout)
 		caller.options.Plain = false
 		defer caller.Close()

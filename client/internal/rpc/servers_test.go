@@ -192,7 +192,7 @@ func TestCallAfterATimeoutGoesToAnotherAddress(t *testing.T) {
 		caller := c.caller(0)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err := caller.Do(ctx, &Call{Op: wire.OpExtend, Method: http.MethodPost, Path: "extend", Body: func(dst []byte) []byte { return append(dst, "{}"...) }})
+		_, err := caller.Do(ctx, &Call{Op: wire.OpExtend, Method: http.MethodPost, Path: "extend"})
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatal(err)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,25 @@ import (
 func (c *Call) isExpectedBody(body []byte) bool {
 	return c.ResponseField == "" ||
 		bytes.HasPrefix(bytes.TrimLeft(body, " \t\r\n"), []byte("{")) && bytes.Contains(body, []byte(`"`+c.ResponseField+`"`))
+}
+
+// decode sets Grant or Extension from the body of a 200 response. It reports whether the lock tokens
+// in the response are those that a lock server could have returned for this call.
+func (c *Call) decode(body []byte) bool {
+	var err error
+	switch c.Op {
+	case wire.OpLock:
+		c.Grant, err = wire.ReadGrantOf(body, c.Lock.Keys)
+		return err == nil && slices.EqualFunc(c.Grant.Tokens, c.Lock.Keys, func(token holdfast.Token, ask holdfast.Ask) bool {
+			return token.Key == ask.Key && token.Version > 0
+		})
+	case wire.OpExtend:
+		c.Extension, err = wire.ReadExtension(body)
+		return err == nil && !slices.ContainsFunc(c.Extension.Tokens, func(token holdfast.Token) bool {
+			return token.Version == 0 || c.Extend.Tokens != nil && !slices.Contains(c.Extend.Tokens, token)
+		})
+	}
+	return true
 }
 
 // isServiceError reports whether an error response with this status and decoded error came from a
