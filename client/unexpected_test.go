@@ -62,6 +62,24 @@ func TestCallGoesOnAfterTheAnswerOfAnotherService(t *testing.T) {
 	}
 }
 
+func TestWaitOutlastsTheRejectionsOfAGateway(t *testing.T) {
+	for name, test := range map[string]struct {
+		rejection line
+		pause     time.Duration // the least time before the retry
+	}{
+		"429 with a code":       {line{status: 429, body: `{"error":"rate_limited","message":"slow down"}`}, 0},
+		"a short Retry-After":   {line{status: 429, body: "Too Many Requests", retryAfter: "8"}, 8 * time.Second},
+		"an hour's Retry-After": {line{status: 503, body: "<html>Maintenance</html>", retryAfter: "3600"}, 0},
+	} {
+		withScript(t, "a", []line{test.rejection, isGranted}, func(t *testing.T, c *client.Client, s *script) {
+			_, err := c.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("x"), Wait: time.Hour})
+			if took := time.Since(epoch); err != nil || took < test.pause || took > defaultPatience {
+				t.Errorf("%s: got %v after %v, want a grant after %v to %v", name, err, took, test.pause, defaultPatience)
+			}
+		})
+	}
+}
+
 func TestForeignTokensRenewNothing(t *testing.T) {
 	for _, body := range []string{`{"tokens":[{}]}`, `{"tokens":[{"key":"x","version":8}]}`, `{"tokens":[{"key":"y","version":7}]}`} {
 		withScript(t, "a", []line{isGranted, {status: 200, body: body}}, func(t *testing.T, c *client.Client, _ *script) {

@@ -51,6 +51,8 @@ func isServiceError(status int, e *holdfast.Error) bool {
 		return false
 	case status >= http.StatusInternalServerError:
 		return e.Code == holdfast.CodeUnavailable
+	case status == http.StatusTooManyRequests:
+		return e.Code == holdfast.CodeLimit
 	}
 	return !strings.ContainsFunc(string(e.Code), func(r rune) bool { return r != '_' && (r < 'a' || r > 'z') })
 }
