@@ -80,6 +80,23 @@ func TestWaitOutlastsTheRejectionsOfAGateway(t *testing.T) {
 	}
 }
 
+func TestRejectionOfAGatewayNamesItsCauseButNotTheAccessToken(t *testing.T) {
+	const token = "hf_0123456789abcdef"
+	for want, rejection := range map[string]line{
+		`status 401, error "invalid_token"`: {status: 401, body: `{"error":"invalid_token"}`},
+		"lacks a scope":                     {status: 403, body: `{"error":"forbidden","message":"Bearer ` + token + ` lacks a scope"}`},
+		"https://login.example.com/":        {status: 302, location: "https://login.example.com/" + token},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			c := connectWith(t, client.Options{Transport: &script{lines: []line{rejection}}, Plain: true, Token: token}, "a")
+			_, err := c.Check(t.Context(), []string{"x"})
+			if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), token) {
+				t.Errorf("got %v, want an error with %q and without the access token", err, want)
+			}
+		})
+	}
+}
+
 func TestForeignTokensRenewNothing(t *testing.T) {
 	for _, body := range []string{`{"tokens":[{}]}`, `{"tokens":[{"key":"x","version":8}]}`, `{"tokens":[{"key":"y","version":7}]}`} {
 		withScript(t, "a", []line{isGranted, {status: 200, body: body}}, func(t *testing.T, c *client.Client, _ *script) {

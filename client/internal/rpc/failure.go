@@ -63,6 +63,9 @@ func failureFromStatus(server *url.URL, status int, retryAfter int64, body []byt
 	if !isServiceError(status, e) {
 		return unexpectedResponse(server, status, body).withRetryAfter(retryAfter)
 	}
+	if e.Message == "" { // a lock server always sends a message
+		e.Message = fmt.Sprintf("%s: the response (status %d, error %.64q) is not from a lock service", server.Host, status, e.Code)
+	}
 	if messages.IsUnknownName(e) {
 		e.Message += "; if the server is older than this client, upgrade it"
 	}

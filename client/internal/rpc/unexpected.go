@@ -111,3 +111,14 @@ func (f *failure) withRetryAfter(seconds int64) *failure {
 	}
 	return f
 }
+
+// minHiddenToken is the length below which an access token may be an ordinary part of a message.
+const minHiddenToken = 8
+
+// hide removes the access token from the message, because a gateway may quote the credentials that
+// it rejects.
+func (f *failure) hide(token string) {
+	if len(token) >= minHiddenToken && strings.Contains(f.Message, token) {
+		f.Message = strings.ReplaceAll(f.Message, token, "[access token]")
+	}
+}
