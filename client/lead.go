@@ -30,8 +30,9 @@ const leadLogInterval = time.Minute
 // Lead logs a warning, at most once a minute.
 //
 // Lead returns the cause of ctx when ctx is done. It also returns if work fails while the candidate
-// leads, or on an error that campaigning again cannot fix, such as CodeForbidden or an untrusted
-// certificate. Only one Lead may run on an Election at a time.
+// leads, or on an error that campaigning again cannot fix, such as CodeForbidden, or an untrusted
+// certificate before the client has reached any server. Only one Lead may run on an Election at a
+// time.
 func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, token holdfast.Token) error) error {
 	work = e.warnIfBrief(work)
 	var backoff time.Duration
@@ -50,7 +51,7 @@ func (e *Election) Lead(ctx context.Context, work func(ctx context.Context, toke
 		if ctx.Err() != nil {
 			return rpc.ContextError(ctx)
 		}
-		if !mayCampaignAgain(err) || e.last() == nil && rpc.IsPermanent(err) {
+		if !mayCampaignAgain(err) || !e.client.caller.HasWorked() && rpc.IsPermanent(err) {
 			return err
 		}
 		failed := err != nil && holdfast.ErrorCode(err) != holdfast.CodeLocked

@@ -38,6 +38,12 @@ func (c *Caller) watchRecovery(ctx context.Context) (stop func() (recovered bool
 // mayHaveQueued reports whether the request may have been in a queue before it failed.
 func (f *failure) mayHaveQueued() bool { return !f.Busy && (f.Cause == nil || f.OutcomeUnknown) }
 
+// endedWait reports whether an attempt that lasted for waited was cut off in a queue, which shows
+// that the client's configuration works.
+func (f *failure) endedWait(waited time.Duration) bool {
+	return f.OutcomeUnknown && !f.permanent && !f.timedOut() && waited >= minProxyTimeout
+}
+
 // readiness is the result of an endpoint's last readiness check.
 type readiness struct {
 	turn    chan struct{} // semaphore that guards the other fields
