@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -63,7 +64,7 @@ func TestEventsPassAProxyThatCompresses(t *testing.T) {
 			lines, granted := bufio.NewReader(response.Body), false
 			for {
 				line, err := lines.ReadString('\n')
-				if err != nil {
+				if err := cmp.Or(err, ctx.Err()); err != nil {
 					t.Fatalf("no complete event before the first heartbeat: %v", err)
 				}
 				if granted && line == "\n" {

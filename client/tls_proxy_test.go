@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -74,7 +75,16 @@ func TestStandbyOutlastsAWrongCertificate(t *testing.T) {
 					t.Fatal(err)
 				}
 				var failure atomic.Pointer[error]
+				running, restart := context.WithCancel(t.Context())
+				defer restart()
 				network := w.network.transport(t)
+				network.DialContext = func(ctx context.Context, kind, address string) (net.Conn, error) {
+					conn, err := w.network.dial(ctx, kind, address)
+					if err == nil && running.Err() == nil {
+						context.AfterFunc(running, func() { conn.Close() })
+					}
+					return conn, err
+				}
 				transport := roundTrip(func(r *http.Request) (*http.Response, error) {
 					if err := failure.Load(); err != nil {
 						return nil, *err
@@ -87,10 +97,10 @@ func TestStandbyOutlastsAWrongCertificate(t *testing.T) {
 				go func() {
 					ended <- standby.Lead(t.Context(), func(context.Context, holdfast.Token) error { return elected })
 				}()
-				time.Sleep(time.Minute)
+				time.Sleep(10 * time.Second)
 
 				failure.Store(new(error(errRefused)))
-				w.network.sever()
+				restart()
 				time.Sleep(test.down)
 				failure.Store(new(error(x509.UnknownAuthorityError{})))
 				time.Sleep(test.wrong)
