@@ -100,17 +100,15 @@ def finish_tls(sock: socket.socket) -> Steps[None]:
         yield from _when_ready(do_handshake)
 
 
-def exchange(
-    sock: socket.socket, request: bytes
-) -> Steps[tuple[Response, bytes]]:
-    """Sends an HTTP request, and returns the response and its body."""
+def exchange(sock: socket.socket, request: bytes) -> Steps[Response]:
+    """Sends an HTTP request, and returns the response."""
     while request:
         sent = yield from _when_ready(sock.send, request)
         request = request[sent:]
-    response, body = Response(), b""
+    response = Response()
     while not response.ended:
-        body += response.feed((yield from _when_ready(sock.recv, 1 << 16)))
-    return response, body
+        response.collect((yield from _when_ready(sock.recv, 1 << 16)))
+    return response
 
 
 def _establish(
