@@ -2,6 +2,7 @@ import { onAbort } from "./abort.js";
 import { nextBackoff } from "./caller.js";
 import { sleep } from "./clock.js";
 import { untilDown, type Failover } from "./failover.js";
+import { parseObject } from "./failure.js";
 import { startTimeout, turnsToRead } from "./timeout.js";
 import { queryString } from "./url.js";
 
@@ -42,7 +43,7 @@ export async function* events(
         const type = fieldOf(part, "event");
         if (type === undefined) continue; // a comment is a heartbeat
         backoff = 0;
-        yield { ...(JSON.parse(fieldOf(part, "data") ?? "{}") as { key?: string }), type };
+        yield { ...parseObject(fieldOf(part, "data") ?? "{}"), type };
       }
     } finally {
       void stream.body.cancel().catch(() => {}); // if its reader has not done so

@@ -13,10 +13,11 @@ suite("broken connections", { timeout: 120_000 }, () => {
     let broken = false;
     const holdfast = new Holdfast("http://server", {
       patience: 0,
-      fetch: async ({ pathname }) => {
+      fetch: async ({ pathname }, { body }) => {
         if (broken) throw new TypeError("fetch failed");
         if (pathname === "/extend") extensions++;
-        return new Response(JSON.stringify(granted));
+        const { keys, tokens = [{ key: keys, version: 7 }] } = JSON.parse(body);
+        return Response.json({ ...granted, tokens });
       },
     });
     mock.timers.enable({ apis: ["setTimeout"] });

@@ -216,7 +216,8 @@ suite("work", { timeout: 120_000 }, () => {
       if (pathname === "/ping") return new Response("pong");
       if (Date.now() < 500_000 && ++failures) throw new TypeError("fetch failed");
       if (pathname === "/lock") exps.push(JSON.parse(body).exp);
-      return new Response('{"tokens":[{"key":"x","version":7}],"exp":300000,"unlocked":["x"],"locked":false}');
+      const { keys = "x" } = JSON.parse(body ?? "{}");
+      return Response.json({ tokens: [{ key: keys, version: 7 }], exp: 300_000, unlocked: ["x"], locked: false });
     };
     const job = new Holdfast("http://server", { fetch }).once("x", { done: 1_000 }, () => "done");
     const given = assert.rejects(new Holdfast("http://server", { fetch, patience: 1_000 }).once("y", { done: 1_000 }, assert.fail), {
