@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -240,6 +241,88 @@ func TestRenewalJustBeforeTheCloseDoesNotKeepBoundHold(t *testing.T) {
 		r.bound.renewed(second, true, hold.uid, []holdfast.Token{hold.token}, time.Hour)
 		r.ConnectionClosed(second)
 		time.Sleep(5 * r.BindGrace)
+		if got := owners(t, store); len(got) != 0 {
+			t.Errorf("got the owners %v, want none", got)
+		}
+	})
+}
+
+// connectEach moves each hold of c to a connection of its own, and returns the connections by uid.
+func connectEach(r *Runner, c *Connection) map[string]*Connection {
+	connections := map[string]*Connection{}
+	for _, hold := range r.bound.holdsOf(c) {
+		connections[hold.uid] = new(Connection)
+		r.bound.renewed(connections[hold.uid], true, hold.uid, []holdfast.Token{hold.token}, time.Hour)
+	}
+	return connections
+}
+
+func TestReadersThatDisconnectTogetherTakeLinearWork(t *testing.T) {
+	for _, count := range []int{200, 2000} {
+		withReaders(t, count, func(t *testing.T, r *Runner, first *Connection, store *holderCounter) {
+			r.bound.service = &slowReads{Store: store, delay: 20 * time.Millisecond}
+			for _, c := range connectEach(r, first) {
+				time.Sleep(10 * time.Microsecond)
+				r.ConnectionClosed(c)
+			}
+			time.Sleep(2 * r.BindGrace)
+			if read := store.holders.Load(); read > int64(10*count) {
+				t.Errorf("%d holders were read to release %d holds, want at most %d", read, count, 10*count)
+			}
+			if got := owners(t, store); len(got) != 0 {
+				t.Errorf("%d of %d readers still hold the key, want none", len(got), count)
+			}
+		})
+	}
+}
+
+// A busy server notices a disconnect late, when the owner has already renewed through another server.
+func TestRenewalBeforeTheFirstReadingKeepsBoundHold(t *testing.T) {
+	for _, test := range []struct {
+		age  time.Duration // of the renewal when the connection closes
+		want []string
+	}{
+		{0, []string{"reader-1"}},
+		{900 * time.Millisecond, []string{"reader-1"}},
+		{2 * time.Second, nil}, // the owner has stopped renewing for longer than the grace period
+	} {
+		withReaders(t, 2, func(t *testing.T, r *Runner, c *Connection, store *holderCounter) {
+			time.Sleep(r.BindGrace / 3)
+			if _, err := store.Extend(t.Context(), holdfast.ExtendRequest{UID: "reader-1", Exp: time.Minute}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(test.age)
+			r.ConnectionClosed(c)
+			time.Sleep(5 * r.BindGrace)
+			if got := owners(t, store); !slices.Equal(got, test.want) || r.BoundHolds() != 0 {
+				t.Errorf("renewed %v before the close: got the owners %v and %d bound holds, want %v and 0", test.age, got, r.BoundHolds(), test.want)
+			}
+		})
+	}
+}
+
+// cancelledRenewals applies each renewal, but returns the error of a client that has disconnected.
+type cancelledRenewals struct{ storeapi.Store }
+
+func (s cancelledRenewals) Extend(ctx context.Context, req holdfast.ExtendRequest) (holdfast.Extension, error) {
+	_, err := s.Store.Extend(ctx, req)
+	return holdfast.Extension{}, cmp.Or(err, context.Canceled)
+}
+
+func TestBoundHoldIsReleasedIfItsOwnerDiesDuringARenewal(t *testing.T) {
+	withReaders(t, 1, func(t *testing.T, r *Runner, c *Connection, store *holderCounter) {
+		r.service = cancelledRenewals{store}
+		time.Sleep(r.BindGrace / 3)
+		body, err := wire.Decode([]byte(`{"uid":"reader-0","exp":3600000}`), wire.ExtendFields)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body.Op = wire.OpExtend
+		if _, _, err := r.Begin(t.Context(), c, &body, nil); err != context.Canceled {
+			t.Fatalf("the renewal: got %v, want %v", err, context.Canceled)
+		}
+		r.ConnectionClosed(c)
+		time.Sleep(2 * r.BindGrace)
 		if got := owners(t, store); len(got) != 0 {
 			t.Errorf("got the owners %v, want none", got)
 		}
