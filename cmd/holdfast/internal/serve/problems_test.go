@@ -178,3 +178,42 @@ func TestEveryFailedReloadIsAProblemUntilItIsFixed(t *testing.T) {
 		}
 	})
 }
+
+func TestNearlyFullTableIsListedOnlyAfterAMinute(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		log := slog.New(slog.DiscardHandler)
+		store, err := openMemory(new(limitSettings), log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer store.Close()
+		h := &health{store: store, maxHolds: 5, slow: new(slowStore), rejections: rejections.NewRecorder(log), expiries: new(Command).certExpiries()}
+		go h.sampleTable(t.Context())
+		lock := func(ttl time.Duration, keys ...string) {
+			if _, err := store.Lock(t.Context(), holdfast.LockRequest{UID: "webhooks", Keys: holdfast.Keys(keys...), Exp: ttl}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		wantAfter := func(delay time.Duration, when string, want ...problems.Code) {
+			t.Helper()
+			time.Sleep(delay)
+			state := h.state(t.Context())
+			if got := lists.Map(state.Problems(), func(p problems.Problem) problems.Code { return p.Code }); !slices.Equal(got, want) {
+				t.Errorf("%s: got the problems %v, want %v", when, got, want)
+			}
+		}
+		lock(time.Hour, "event/1/done", "event/2/done", "event/3/done")
+		wantAfter(2*time.Minute+time.Second, "at 60%")
+		for range 3 {
+			lock(50*time.Second, "report")
+			wantAfter(49*time.Second, "at the end of a short peak")
+			time.Sleep(11 * time.Second)
+		}
+		lock(2*time.Minute, "event/4/done")
+		wantAfter(70*time.Second, "at 80%", problems.TableNearlyFull)
+		lock(10*time.Second, "event/5/done")
+		wantAfter(time.Second, "at 100%", problems.MaxHolds)
+		wantAfter(10*time.Second, "at 80% again", problems.TableNearlyFull)
+		wantAfter(40*time.Second, "at 60% again")
+	})
+}
