@@ -4,18 +4,20 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { createSecureServer } from "node:http2";
+import { connect, createServer } from "node:net";
 import { hostname, tmpdir } from "node:os";
 import { delimiter, join, relative } from "node:path";
 import { after, before, suite, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { packages } from "./platforms/install.js";
-import { serve, serveHTTP, until } from "./server.js";
+import { newCertificate, newTLSOptions, newToken, serve, serveHTTP, until } from "./server.js";
 
 const installed = process.env.HOLDFAST_TEST_PLATFORMS;
 const client = fileURLToPath(new URL("..", import.meta.url));
 
 /** For how many ms all tests together wait for what is being installed. */
-const patience = 180_000;
+const patience = 240_000;
 
 /** Returns the variables that make Bun use this proxy for all hosts, or no proxy for "". */
 function bunProxy(url) {
@@ -71,6 +73,43 @@ suite("platforms", { timeout: 2 * patience }, () => {
       assert.equal(await run(join(modules, path), [...args, "program.cjs", url]), "false\n");
     });
   }
+
+  const nodeIn = (modules) => join(modules, packages["Node 26"].replace(/@.*/, ""), "bin/node");
+
+  for (const name of ["Node 22", "Node 24"]) {
+    withInstalled(name, `${name}, beside undici 8`, async (t, modules) => {
+      // The client passes its own agent to fetch if the URL has a host name or uses TLS.
+      const { token, file } = newToken(t, "=list"); // without one, a server on localhost rejects other host names
+      const url = (await serve(t, "--auth-file", file)).url.replace("127.0.0.1", "locks.test");
+      const secure = newCertificate(t);
+      const env = { HOLDFAST_TOKEN: token, NODE_EXTRA_CA_CERTS: join(secure[1], "../ca.pem") };
+      for (const server of [url, (await serve(t, "--auth-file", file, ...secure)).url]) {
+        assert.equal(await run(nodeIn(modules), ["undici.mjs", server, join(modules, "undici")], env), "report\n");
+      }
+    });
+  }
+
+  withInstalled("Node 26", "Node 26 leaves a dead connection to a proxy that offers HTTP/2", async (t, modules) => {
+    const tls = newTLSOptions(t);
+    const sockets = [];
+    let dead = [];
+    const proxy = createSecureServer({ ...tls, allowHTTP1: true }, (request, response) => {
+      const key = request.url.replace("/locks/", "");
+      if (key === "before") dead = [...sockets];
+      response.end(JSON.stringify({ key, holders: [], waiters: [] }));
+    });
+    const router = createServer((client) => {
+      const server = connect(proxy.address().port, "127.0.0.1").on("error", () => {});
+      sockets.push(client, server);
+      client.on("error", () => {}).on("data", (data) => dead.includes(client) || server.write(data));
+      server.pipe(client);
+    });
+    for (const listener of [proxy, router]) await once(listener.listen(0, "127.0.0.1"), "listening");
+    t.after(() => (proxy.close(), router.close(), sockets.forEach((socket) => socket.destroy())));
+    // With a single URL, a timeout would make the client replace its agent.
+    const url = `https://127.0.0.1:${router.address().port}`;
+    assert.equal(await run(nodeIn(modules), ["dead-connection.mjs", url, url], { NODE_EXTRA_CA_CERTS: tls.caFile }), "before\nafter\n");
+  });
 
   withInstalled("Deno", "Deno needs only the permission for the network", async (t, modules) => {
     const deno = join(modules, packages.Deno.replace(/@[^@]*$/, ""), "deno");

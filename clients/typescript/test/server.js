@@ -1,10 +1,10 @@
 // Real servers for tests, and ones that misbehave.
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 
 /** How many ms a test waits for something that must happen. */
@@ -49,6 +49,12 @@ export function newCertificate(t) {
     execFileSync(globalThis.process.env.HOLDFAST_TEST_SERVER, ["cert", ...args], { cwd, stdio: "ignore" });
   }
   return ["--tls-cert", join(cwd, "certs/server.pem"), "--tls-key", join(cwd, "certs/server-key.pem")];
+}
+
+/** Returns a new certificate for a TLS server of Node.js, and the file with the certificate of its CA. */
+export function newTLSOptions(t) {
+  const [, cert, , key] = newCertificate(t);
+  return { cert: readFileSync(cert), key: readFileSync(key), caFile: join(dirname(cert), "ca.pem") };
 }
 
 /** Starts an HTTP server with this handler, and stops it after the test. It refuses streams. Returns its url. */

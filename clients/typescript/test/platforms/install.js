@@ -14,6 +14,8 @@ export const packages = {
   Bun: `@oven/bun-${process.platform}-${process.arch}@1.4.4`,
   Deno: `@deno/${process.platform}-${process.arch}-glibc@2.9.6`,
   "Node 20.0": `${node}@20.0.0`, // which has no WebSocket for the client
+  "Node 22": `${node}@22.24.0 undici@8.14.1`, // whose fetch, like that of 24.16, rejects the agents of undici 8
+  "Node 24": `${node}@24.16.0 undici@8.14.1`,
   "Node 26": `${node}@26.15.1`,
   "npm 10": "npm@10.9.11",
   "npm 12": "npm@12.2.3", // which runs in Node 26
