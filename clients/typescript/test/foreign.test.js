@@ -51,7 +51,10 @@ function serveWebSocket(t, respond) {
     const key = /sec-websocket-key: (\S+)/i.exec(head)?.[1];
     const accept = createHash("sha1").update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest("base64");
     socket.write(`HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: upgrade\r\nsec-websocket-accept: ${accept}\r\n\r\n`);
-    socket.on("data", (data) => data[0] === 0x81 && respond(socket));
+    socket.on("data", (data) => {
+      if (data[0] === 0x81) respond(socket);
+      if (data[0] === 0x89) socket.write(frame("", 0xa)); // a pong
+    });
   });
 }
 
@@ -154,6 +157,20 @@ suite("a foreign response", { timeout: 240_000 }, () => {
     t.mock.method(globalThis, "fetch"); // so that the client uses its own connections
     const url = await serveWebSocket(t, () => {});
     await assert.rejects(new Holdfast(url, { patience: 0, direct: true }).get("stock", { signal: AbortSignal.timeout(60_000) }), foreign);
+  });
+
+  test("with status 503 to the upgrade leaves no socket whose reset ends the process", async (t) => {
+    let upgrading;
+    const url = await serveTCP(t, (socket, head) => {
+      if (head.startsWith("GET /stream")) {
+        upgrading = socket;
+        return socket.write("HTTP/1.1 503 Service Unavailable\r\nconnection: keep-alive\r\ncontent-length: 4\r\n\r\ndown");
+      }
+      if (upgrading?.writable) upgrading.resetAndDestroy(); // the client has read the 503, and has fallen back to HTTP
+      socket.end('HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{"locked":true}');
+    });
+    const holdfast = new Holdfast(url);
+    assert.deepEqual([await holdfast.check("stock"), await holdfast.check("stock")], [true, true]);
   });
 
   test("in an event stream does not end observe", async (t) => {
