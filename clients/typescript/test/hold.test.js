@@ -84,6 +84,17 @@ suite("holds", { timeout: 120_000 }, () => {
     await hold.unlock();
   });
 
+  test("withLock keeps all keys if work empties its array of tokens", async (t) => {
+    const holdfast = new Holdfast((await serve(t)).url);
+    await holdfast.withLock(["x", "y"], { exp: 600_000 }, (_, tokens) => void tokens.splice(0));
+    assert.equal(await holdfast.check(["x", "y"]), false, "the keys were not unlocked");
+    await holdfast.withLock(["x", "y"], { exp: 15_000 }, async (_, tokens) => {
+      const { key } = tokens.shift();
+      // The time from the grant to the expiry changes only when the lock is renewed.
+      await until(async () => (await holdfast.get(key)).holders.some(({ held, exp }) => held + exp > 17_000));
+    });
+  });
+
   test("withLock passes the tokens, and unlocks also when work fails", async (t) => {
     const holdfast = new Holdfast((await serve(t)).url);
     let inner;
