@@ -8,6 +8,26 @@ import { Holdfast } from "holdfast-client";
 import { serve, until, untilWaiting } from "./server.js";
 
 suite("elections", { timeout: 120_000 }, () => {
+  test("a standby does not count as the longest wait, even if hold is overridden", async (t) => {
+    class Prefixed extends Holdfast {
+      hold(key, options) {
+        return super.hold(`billing/${key}`, options);
+      }
+    }
+    const { url } = await serve(t);
+    const holdfast = new Prefixed(url);
+    const longestWait = async () => Number(/^holdfast_oldest_waiter_seconds (.*)$/m.exec(await (await fetch(`${url}/metrics`)).text())[1]);
+    const stop = new AbortController();
+    t.after(() => stop.abort());
+    await holdfast.lock("billing/leader", { exp: 600_000 });
+    holdfast.election("leader").campaign(stop).catch(() => {});
+    await until(async () => (await holdfast.get("billing/leader")).waiters[0]?.waited > 1_000);
+    assert.equal(await longestWait(), 0);
+    holdfast.hold("leader", { signal: stop.signal }).catch(() => {});
+    await until(async () => (await longestWait()) > 0);
+    stop.abort();
+  });
+
   test("candidates lead one after the other", async (t) => {
     const holdfast = new Holdfast((await serve(t)).url);
     const one = holdfast.election("x", { note: "one" });

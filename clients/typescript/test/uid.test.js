@@ -58,7 +58,7 @@ suite("uidPrefix", { timeout: 120_000 }, () => {
     assert.match(hold.uid, generated);
     const election = holdfast.election("leader", options);
     await election.campaign();
-    assert.match(await ownerOf("leader"), generated);
+    assert.match(await ownerOf("leader"), /^billing-.*\/elect-[0-9a-f]{20}$/);
     await election.resign();
     assert.match(await holdfast.once("job", { done: 60_000 }, () => ownerOf("job")), /^billing-.*\/once-[0-9a-f]{20}$/);
     assert.equal(await holdfast.check("job/done"), true);
