@@ -1,5 +1,7 @@
 // Requests to the server that the page came from.
 
+import { getByOwner } from "./byowner.js";
+
 const stored = "holdfast-token";
 const storage = (() => {
   try {
@@ -71,8 +73,17 @@ export async function send(path, { headers = {}, patience, ...options } = {}) {
   }
 }
 
-/** Sends a request with the query parameters that are not empty, and returns the JSON of the answer. */
-export async function ask(method, path, query = {}, { patience = 15_000 } = {}) {
+/**
+ * Sends a request with the query parameters that are not empty, and returns the JSON of the response.
+ * In a GET request, query.uid can also be an owner's name as the tables show it.
+ */
+export function ask(method, path, query = {}, options = {}) {
+  if (method !== "GET" || !query.uid) return askOnce(method, path, query, options);
+  const scansAllLocks = path === "locks" && !query.prefix && !query.key;
+  return getByOwner((narrowed) => askOnce(method, path, narrowed, options), query, !scansAllLocks);
+}
+
+async function askOnce(method, path, query, { patience = 15_000 }) {
   const set = Object.entries(query).filter(([, value]) => value !== "" && value !== undefined && value !== false);
   const search = new URLSearchParams(set.map(([name, value]) => [name, String(value)])).toString();
   const response = await send(search ? `${path}?${search}` : path, { method, patience });

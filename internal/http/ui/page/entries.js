@@ -3,7 +3,7 @@
 import { to } from "./address.js";
 import { h, mark } from "./dom.js";
 import { duration, weightOf } from "./format.js";
-import { fittedKey, fittedOwner, jobOf, owner, spelled, visible } from "./names.js";
+import { fittedKey, fittedOwner, jobOf, owner, ownerFilter, spelled, visible } from "./names.js";
 import { resultOf } from "./outcome.js";
 
 /**
@@ -64,7 +64,7 @@ export function entryRow({ kind, of }, at, period) {
   return h("tr", { role: "row", className: "entry" },
     cell("period", "", period(from, until)),
     cell("subject", visible(key), h("a", { href: to({ key, at }) }, h("bdi", { className: "key", translate: false }, ...fittedKey(key)))),
-    cell("owner", visible(uid), h("a", { className: "uid", href: to({ uid }) }, owner(uid, fittedOwner))),
+    cell("owner", visible(uid), h("a", { className: "uid", href: to({ uid: ownerFilter(uid) }) }, owner(uid, fittedOwner))),
     cell("took", "", ...until ? [duration(Date.parse(until) - Date.parse(from), true)] : []),
     end,
     cell("remarks", facts.map(visible).join("\n"), ...facts.flatMap((fact, i) => (i > 0 ? [" · ", text(fact)] : [text(fact)]))),

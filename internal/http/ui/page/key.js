@@ -4,7 +4,7 @@ import * as address from "./address.js";
 import { ask, coalesced, list, queueLength } from "./ask.js";
 import { $, h, mark, say, sayParts } from "./dom.js";
 import { count, moment, number } from "./format.js";
-import { jobOf, owner, spelled, visible } from "./names.js";
+import { isOwner, jobOf, owner, spelled, visible } from "./names.js";
 import { modeOf, ownerLink, showHoldersWithVersions, showWaiters } from "./owners.js";
 import * as past from "./past.js";
 
@@ -76,8 +76,8 @@ async function load() {
   if (!asked.key) return;
   try {
     const found = await one(asked.key, { waiters: most });
-    if (asked.uid && queueLength(found) > found.waiters.length && !found.waiters.some(({ uid }) => uid === asked.uid)) {
-      const own = (await one(asked.key, { uid: asked.uid, waiters: 1 })).waiters.find(({ uid }) => uid === asked.uid);
+    if (asked.uid && queueLength(found) > found.waiters.length && !found.waiters.some(({ uid }) => isOwner(asked.uid, uid))) {
+      const own = (await one(asked.key, { uid: asked.uid, waiters: FIRST })).waiters.find(({ uid }) => isOwner(asked.uid, uid));
       if (own) found.waiters.push(own);
     }
     const recorded = found.holders.length === 0 && !jobOf(asked.key) ? await success(`${asked.key}/done`) : undefined;
@@ -142,8 +142,8 @@ function draw() {
 /** Says where the owner in the address is. */
 function place(queued) {
   const { holders, waiters } = lock;
-  if (holders.some(({ uid }) => uid === at.uid)) return "This owner holds the key.";
-  const i = waiters.findIndex(({ uid }) => uid === at.uid);
+  if (holders.some(({ uid }) => isOwner(at.uid, uid))) return "This owner holds the key.";
+  const i = waiters.findIndex(({ uid }) => isOwner(at.uid, uid));
   if (i < 0) return "This owner is not holding or waiting for the key.";
   return `Position ${number(waiters[i].position ?? i + 1)} of ${number(queued)} in the queue.`;
 }

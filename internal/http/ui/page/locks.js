@@ -9,7 +9,7 @@ import { coalesced, hasToken, list } from "./ask.js";
 import { $, h, reconcile, say } from "./dom.js";
 import * as earlier from "./earlier.js";
 import { compare, number } from "./format.js";
-import { jobOf, visible } from "./names.js";
+import { isGroup, isOwner, jobOf, visible } from "./names.js";
 import { hasOverdueOwner, problemsFirst } from "./order.js";
 import { pageByKey, sortedPage } from "./paging.js";
 import { offer } from "./process.js";
@@ -54,7 +54,7 @@ const showsProblems = () => filter.sort === "" && before.length === 1 && page.ne
 const filterQuery = () => ({ ...filter, done: undefined, waiters: MOST });
 
 /** Fetches the list again. */
-export const refresh = coalesced(load, (took) => (filter.search || isSorted() || page.readMore ? afterScan(took) : EVERY));
+export const refresh = coalesced(load, (took) => (filter.search || isGroup(filter.uid) || isSorted() || page.readMore ? afterScan(took) : EVERY));
 const findContended = coalesced(loadContended, 1_000);
 const findOverdue = coalesced(loadOverdue, afterScan);
 
@@ -184,7 +184,7 @@ export function concerns(event) {
   if (event.type === "extended") return row !== undefined && !renewRow(row, event);
   if (row || (jobOf(event.key) && page.markers.some(({ key }) => key === event.key))) return true;
   if (event.type !== "granted" && event.type !== "waiting") return false;
-  if (!event.key.startsWith(filter.prefix) || (filter.uid && filter.uid !== event.uid)) return false;
+  if (!event.key.startsWith(filter.prefix) || (filter.uid && !isOwner(filter.uid, event.uid))) return false;
   if (isSorted()) return true;
   if (event.type === "waiting" && showsProblems()) findContended();
   if (compare(event.key, before.at(-1)) <= 0) return false;

@@ -6,7 +6,7 @@ import { to } from "./address.js";
 import { $, h, mark, say, sayParts } from "./dom.js";
 import { entryRow } from "./entries.js";
 import { duration, endOf, moment, weightOf, zone } from "./format.js";
-import { jobOf, owner, spelled, visible } from "./names.js";
+import { jobOf, owner, ownerFilter, spelled, visible } from "./names.js";
 import { resultOf } from "./outcome.js";
 import { addressed, minuteOf, spanOf, typed } from "./when.js";
 
@@ -242,7 +242,7 @@ function period(from, until) {
   return h("span", { className: "span" }, clock(from, moment(from)), ...end);
 }
 
-const name = (uid) => h("a", { className: "uid", translate: false, href: to({ uid }) }, owner(uid));
+const name = (uid) => h("a", { className: "uid", translate: false, href: to({ uid: ownerFilter(uid) }) }, owner(uid));
 
 function tone(end, ...words) {
   const element = h("span", { className: "end" }, ...words);

@@ -5,7 +5,7 @@ import { name, prepare, tell } from "./dialogs.js";
 import { $, h, say } from "./dom.js";
 import { count } from "./format.js";
 import { isDoneMarker } from "./markers.js";
-import { spelled } from "./names.js";
+import { isOwner, spelled } from "./names.js";
 
 const MOST = 1_000; // locks that the server sends at most
 const LOOKUPS = 20; // holds whose history is requested concurrently
@@ -13,14 +13,15 @@ const LOOKUPS = 20; // holds whose history is requested concurrently
 let offered = ""; // the process whose locks the button releases
 let chosen = {}; // { process, seen, markers } of the dialog; a new object each time that it opens
 
-/** Returns HOST/PID/, with which the names of all owners in a process begin, or "" if the name of this owner has no such part. */
+/** Returns HOST/PID/, with which the uids of all owners in a process begin, or "" if this uid has no such part. */
 const processOf = (uid) => /^.*\/\d+\/(?=[^/]+$)/.exec(uid)?.[0] ?? "";
 
-/** Offers to release all locks of the owner's process, if the owner holds one of these locks, and the user may force it. */
-export function offer(uid, locks) {
-  offered = processOf(uid);
-  const holds = ({ holders, may_force: mayForce }) => mayForce !== false && holders.some((holder) => holder.uid === uid);
-  $("process-open").hidden = !offered || !locks.some(holds);
+/** Offers to release all locks of the named owner's process, if that owner holds one of these locks, and the user may force it. */
+export function offer(owner, locks) {
+  const holders = locks.filter((lock) => owner && lock.may_force !== false).flatMap((lock) => lock.holders);
+  const processes = holders.filter(({ uid }) => isOwner(owner, uid)).map(({ uid }) => processOf(uid));
+  offered = processes.find(Boolean) ?? "";
+  $("process-open").hidden = offered === "";
 }
 
 async function open() {

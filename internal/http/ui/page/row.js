@@ -5,7 +5,7 @@ import { queueLength } from "./ask.js";
 import { h, mark, reconcile, say } from "./dom.js";
 import { count, number } from "./format.js";
 import * as lives from "./lives.js";
-import { fittedKey, fittedOwner, jobOf, visible } from "./names.js";
+import { fittedKey, fittedOwner, jobOf, matcher, visible } from "./names.js";
 import { isOverdue } from "./order.js";
 import { modeOf, ownerLink, sayNote, showHolders, showWaiters } from "./owners.js";
 
@@ -122,16 +122,6 @@ export function renewRow(row, { uid, version, exp }) {
   const detail = row.querySelector(".holders").children_.get(uid);
   if (detail) lives.renew(detail, version, exp);
   return row.lock.holders.some((holder) => holder.uid === uid);
-}
-
-/**
- * Returns a function that reports whether a holder or waiter is what the filter looks for.
- * @param {Filter} filter
- * @returns {(owner: Holder | Waiter) => boolean}
- */
-function matcher(filter) {
-  const text = filter.search.toLowerCase();
-  return ({ uid, note = "" }) => uid === filter.uid || (text !== "" && [uid, note].some((field) => field.toLowerCase().includes(text)));
 }
 
 /**

@@ -7,7 +7,7 @@ import { MOST, forest } from "./chains.js";
 import { $, h, say, svg } from "./dom.js";
 import { count, duration, number } from "./format.js";
 import { showWaited } from "./lives.js";
-import { place, shortened, visible } from "./names.js";
+import { ownerFilter, place, shortened, visible } from "./names.js";
 
 const KEYS = 100; // keys with waiters that are fetched
 const ROWS = 28; // owners that are drawn at most
@@ -174,7 +174,7 @@ function drawRow({ y, owner, name, key, step, longest, rest, chains, above }, { 
   const tone = longest ? " longest" : "";
   dots.append(
     svg("circle", { cx: left, cy: y, r: 4.5, class: (owner.why ? "knot" : "holds") + tone }),
-    svg("text", { x: text, y: y + 4.5, translate: "no" }, link(to({ uid: owner.uid }), name[0], ...further(name, text)), svg("title", {}, visible(owner.uid))),
+    svg("text", { x: text, y: y + 4.5, translate: "no" }, link(to({ uid: ownerFilter(owner.uid) }), name[0], ...further(name, text)), svg("title", {}, visible(owner.uid))),
     why(owner, key, text, y + 21 + (name.length - 1) * STEP.line),
   );
 }
