@@ -1,9 +1,10 @@
 // The page of one key: its holders, its queue with the position of one owner, and its past.
 
 import * as address from "./address.js";
-import { ask, coalesced, list, queueLength } from "./ask.js";
+import { ask, coalesced, queueLength } from "./ask.js";
 import { $, h, mark, say, sayParts } from "./dom.js";
 import { count, moment, number } from "./format.js";
+import { isMarker, listIdentified } from "./markers.js";
 import { isOwner, jobOf, owner, spelled, visible } from "./names.js";
 import { modeOf, ownerLink, showHoldersWithVersions, showWaiters } from "./owners.js";
 import * as past from "./past.js";
@@ -92,7 +93,7 @@ async function load() {
 
 /** Returns the state of a key. A path cannot name every key, since browsers resolve "." and ".." there. */
 async function one(key, query) {
-  const { locks } = await list({ ...query, prefix: key, limit: 1 }); // the key itself sorts first among those with this prefix
+  const { locks } = await listIdentified({ ...query, prefix: key, limit: 1 }); // the key itself sorts first among those with this prefix
   return locks.find((lock) => lock.key === key) ?? { key, holders: [], waiters: [] };
 }
 
@@ -120,7 +121,7 @@ function draw() {
   const queued = queueLength(lock);
   const hadFocus = document.activeElement === $("key-release");
   say($("key-mode"), done && !done.end ? "not held: the job is done" : modeOf(lock));
-  mark($("key-mode"), "mode", holders.length === 0 ? "free" : jobOf(lock.key) ? "done" : holders[0].mode);
+  mark($("key-mode"), "mode", holders.length === 0 ? "free" : isMarker(lock) ? "done" : holders[0].mode);
   $("key-release").hidden = holders.length === 0 || lock.may_force === false;
   if (hadFocus && $("key-release").hidden) $("key-name").focus();
   showHoldersWithVersions($("key-holders"), lock);

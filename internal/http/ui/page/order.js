@@ -2,7 +2,7 @@
 
 import { compare } from "./format.js";
 import { LATE } from "./lives.js";
-import { jobOf } from "./names.js";
+import { isMarker } from "./markers.js";
 
 /** @typedef {import("./row.js").Lock} Lock */
 
@@ -18,7 +18,7 @@ export const isOverdue = ({ due }) => due !== undefined && due <= -LATE;
  * @param {Lock} lock
  * @returns {boolean}
  */
-export const hasOverdueOwner = ({ key, holders }) => !jobOf(key) && holders.some(isOverdue);
+export const hasOverdueOwner = (lock) => !isMarker(lock) && lock.holders.some(isOverdue);
 
 /**
  * Ranks a lock: 3 if it is contended and overdue, 2 if contended, 1 if overdue, 0 if healthy, and
@@ -29,7 +29,7 @@ export const hasOverdueOwner = ({ key, holders }) => !jobOf(key) && holders.some
  */
 function severity(lock) {
   const rank = (lock.waiters.length > 0 ? 2 : 0) + (hasOverdueOwner(lock) ? 1 : 0);
-  return rank === 0 && jobOf(lock.key) ? -1 : rank;
+  return rank === 0 && isMarker(lock) ? -1 : rank;
 }
 
 /**

@@ -1,8 +1,7 @@
 // Fetches one page of the lock table. The server does not distinguish done markers from other
 // locks, so hiding them means reading past them.
 
-import { list } from "./ask.js";
-import { jobOf } from "./names.js";
+import { isHidden as isMarker, listIdentified as list } from "./markers.js";
 
 /**
  * markers are the done markers that were read, and countedAll says that there are no others. next
@@ -14,12 +13,6 @@ import { jobOf } from "./names.js";
 
 const ALL = 1_000; // the most locks that the server sends or sorts
 const MAX_READ = 5_000; // the most locks that are read to fill one page
-
-/**
- * A marker with waiters counts as an ordinary lock, so that a queue is never hidden.
- * @type {(lock: Lock) => boolean}
- */
-const isMarker = ({ key, waiters }) => jobOf(key) !== "" && waiters.length === 0;
 
 /** @type {(locks: Lock[], withMarkers: boolean) => Lock[]} */
 const shownOf = (locks, withMarkers) => locks.filter((lock) => withMarkers || !isMarker(lock));

@@ -5,6 +5,7 @@ import { queueLength } from "./ask.js";
 import { h, mark, reconcile, say } from "./dom.js";
 import { count, number } from "./format.js";
 import * as lives from "./lives.js";
+import { isMarker } from "./markers.js";
 import { fittedKey, fittedOwner, jobOf, matcher, visible } from "./names.js";
 import { isOverdue } from "./order.js";
 import { modeOf, ownerLink, sayNote, showHolders, showWaiters } from "./owners.js";
@@ -91,10 +92,10 @@ export function updateRow(row, lock, filter) {
   mark(row, "gone", lock.gone);
   mark(row, "contended", queued > 0);
   row.querySelector(".open").href = address.ofKey(key, filter.uid);
-  say(row.querySelector(".tag"), !first ? "" : jobOf(key) ? "done" : first.mode === "shared" ? "shared" : "");
+  say(row.querySelector(".tag"), !first ? "" : isMarker(lock) ? "done" : first.mode === "shared" ? "shared" : "");
   reconcile(row.querySelector(".first"), first ? [first] : [], ({ uid }) => uid, ({ uid }) => ownerLink(uid, fittedOwner));
   say(row.querySelector(".others"), lock.gone ? "no longer listed" : !first ? "not held" : holders.length > 1 ? `+${number(holders.length - 1)}` : "");
-  if (first) lives.show(row, first, { isDone: jobOf(key) !== "", isBrief: true });
+  if (first) lives.show(row, first, { isDone: isMarker(lock), isBrief: true });
   else lives.clear(row);
   say(row.querySelector(".queued"), queued > 0 ? number(queued) : "");
   sayNote(row, first?.note);
@@ -103,7 +104,7 @@ export function updateRow(row, lock, filter) {
 
   const mode = row.querySelector(".mode");
   say(mode, modeOf(lock));
-  mark(mode, "mode", !first ? "free" : jobOf(key) ? "done" : holders[0].mode);
+  mark(mode, "mode", !first ? "free" : isMarker(lock) ? "done" : holders[0].mode);
   showWaiters(row.querySelector(".line"), { ...lock, waiters: waiters.slice(0, MOST) }, filter.uid);
   const [moreHolders, moreWaiters] = row.querySelectorAll(".more");
   say(moreHolders, holders.length > MOST ? `and ${count(holders.length - MOST, "more owner")}` : "");
