@@ -16,7 +16,14 @@ let asking; // the promise of a token, while the dialog for it is open
 /** Says whether the user has given a token. */
 export const hasToken = () => token !== "";
 
-/** Asks the user for a token when the server requires one; set by dialogs.js. */
+/** Removes the stored token, so that the page asks for one after a reload. */
+export const forgetToken = () => storage?.removeItem(stored);
+
+/** Receives the name of a permission and whether the token has it, whenever a response shows that. */
+let notePermission = () => {};
+export const onPermission = (note) => (notePermission = note);
+
+/** Asks the user for a token when the server requires one; set by access.js. */
 let giveToken = () => Promise.reject(new Error("the server requires an access token"));
 export const onUnauthenticated = (give) => (giveToken = give);
 
@@ -64,6 +71,7 @@ export async function send(path, { headers = {}, patience, ...options } = {}) {
       await response.body?.cancel();
       throw new LoggedOut();
     }
+    if (path === "events" && (response.ok || response.status === 403)) notePermission("watch", response.ok);
     if (response.status !== 401) return response;
     await response.body?.cancel();
     if (token !== used) continue; // another request has got a new token in the meantime
@@ -88,6 +96,9 @@ async function askOnce(method, path, query, { patience = 15_000 }) {
   const search = new URLSearchParams(set.map(([name, value]) => [name, String(value)])).toString();
   const response = await send(search ? `${path}?${search}` : path, { method, patience });
   const body = await response.json().catch(() => ({}));
+  const listsAllKeys = method === "GET" && path === "locks" && !query.prefix && !query.key;
+  if (listsAllKeys && (response.ok || body.error === "forbidden")) notePermission("list", response.ok);
+  if (body.locks?.some((lock) => lock.may_force === false)) notePermission("force", false);
   if (!response.ok) throw new Refusal(response.status, body);
   return body;
 }

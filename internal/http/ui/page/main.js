@@ -1,11 +1,13 @@
 // Starts the parts of the page, and passes events to them.
 
+import * as access from "./access.js";
 import * as address from "./address.js";
 import { LoggedOut, words } from "./ask.js";
 import * as cluster from "./cluster.js";
 import * as contention from "./contention.js";
 import * as dialogs from "./dialogs.js";
 import { $, mark, say } from "./dom.js";
+import * as force from "./force.js";
 import { timeOfDay } from "./format.js";
 import * as header from "./header.js";
 import * as jobs from "./jobs.js";
@@ -92,7 +94,7 @@ function search(event) {
 
 function refresh() {
   if (document.hidden) return;
-  dialogs.look();
+  force.look();
   jobs.refresh();
   if (view() === "key") return key.refresh();
   if (view() === "past") return past.poll();
@@ -168,7 +170,7 @@ const on = {
     totals.add(events);
     latest.add(events, missed ? undefined : new Date());
     if (document.hidden) return;
-    if (events.some(dialogs.concerns)) dialogs.look();
+    if (events.some(force.concerns)) force.look();
     if (view() !== "list") {
       if (events.some(key.concerns)) {
         key.refresh();
@@ -184,14 +186,15 @@ const on = {
 
 header.start();
 $("login-do").addEventListener("click", () => location.reload()); // the login proxy sends the browser to its page, and back
-dialogs.start();
+access.start();
+force.start();
 process.start();
 totals.start();
 totals.onCount(waits.counted);
 totals.onCount(locks.counted);
 waits.start();
 const parts = {
-  onForce: dialogs.force,
+  onForce: force.open,
   onTrouble(error) {
     refused = error;
     if (!error) fresh = Date.now();

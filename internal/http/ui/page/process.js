@@ -1,7 +1,7 @@
-// The dialog that releases all locks of a dead process. The command line does the same, in force_owners.go.
+// The dialog that releases all locks of a process. The command line does the same, in force_owners.go.
 
 import { Refusal, ask, list, words } from "./ask.js";
-import { name, prepare, tell } from "./dialogs.js";
+import { announceRelease, describeHold, name, prepare, tell } from "./dialogs.js";
 import { $, h, say } from "./dom.js";
 import { count } from "./format.js";
 import { isDoneMarker } from "./markers.js";
@@ -9,6 +9,7 @@ import { isOwner, spelled } from "./names.js";
 
 const MOST = 1_000; // locks that the server sends at most
 const LOOKUPS = 20; // holds whose history is requested concurrently
+const OUTDATED = Symbol("the server can no longer tell whether a listed hold was renewed");
 
 let offered = ""; // the process whose locks the button releases
 let chosen = {}; // { process, seen, markers } of the dialog; a new object each time that it opens
@@ -82,9 +83,10 @@ async function look(asked) {
     const markers = await findMarkers(asked, page.locks);
     asked.markers += markers.size;
     for (const { key, holders, as_of: asOf, may_force: mayForce } of page.locks) {
-      for (const { uid, version } of holders.filter((holder) => holder.uid.startsWith(process) && !markers.has(holder))) {
+      for (const holder of holders.filter((one) => one.uid.startsWith(process) && !markers.has(one))) {
+        const { uid, version } = holder;
         const outcome = h("span", { className: "facts" });
-        const hold = { key, uid, version, asOf, outcome, item: h("li", {}, name(key), ", held by ", name(uid), " ", outcome) };
+        const hold = { key, uid, version, asOf, outcome, item: h("li", {}, name(key), ", held by ", name(uid), " ", ...describeHold(holder), outcome) };
         if (mayForce === false) hold.stays = ["you do not have permission to release it"];
         // Without this time, a server releases the holds of all owners, whether they were extended or not.
         else if (asOf === undefined) hold.stays = ["the leader runs an older version that cannot detect renewals"];
@@ -107,25 +109,32 @@ async function release() {
   say($("process-wrong"), "");
   $("process-do").disabled = true;
   let released = 0;
+  let isOutdated = false;
   for (const hold of [...asked.seen]) {
     if (!here()) break;
     const why = await releaseOne(hold, reason);
+    if (why === OUTDATED) {
+      isOutdated = true;
+      break;
+    }
     sayStays(hold, why);
     if (why.length > 0) continue;
     released++;
     hold.item.remove();
     asked.seen.splice(asked.seen.indexOf(hold), 1);
   }
+  announceRelease();
   const done = [`Released ${count(released, "lock")} held by `, name(asked.process), `.${keptMarkers(asked)}`];
   if (!here() || asked.seen.length === 0) {
     if (here()) $("process").close();
     return tell(...done);
   }
   say($("process-facts"), `Released ${count(released, "lock")}. ${count(asked.seen.length, "lock was", "locks were")} not released.${keptMarkers(asked)}`);
-  $("process-do").disabled = false;
+  if (isOutdated) say($("process-wrong"), "The server has restarted or the leader has changed, so this list is out of date. Cancel and open this dialog again.");
+  $("process-do").disabled = isOutdated;
 }
 
-/** Releases a hold that the dialog shows, unless it was extended since. Returns why it stays, as the children of an element; none if it does not. */
+/** Releases a hold that the dialog shows, unless it was extended since. Returns why it stays, as the children of an element; none if it does not; or OUTDATED. */
 async function releaseOne({ key, uid, version, asOf, stays }, reason) {
   if (stays) return stays;
   try {
@@ -135,6 +144,7 @@ async function releaseOne({ key, uid, version, asOf, stays }, reason) {
     const held = locks.some((lock) => lock.key === key && lock.holders.some((holder) => holder.uid === uid));
     return held ? [name(uid), " renewed it, so the process is still running"] : ["the lock is no longer held"];
   } catch (error) {
+    if (error.status === 400 && error.message.startsWith("as_of:")) return OUTDATED;
     const unknown = !(error instanceof Refusal) || error.unknown;
     return [`${words(error)}${unknown ? "; it may have been released" : ""}`];
   }

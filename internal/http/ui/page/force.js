@@ -1,0 +1,203 @@
+// The dialog that releases one key by force. It can release only the holds that it was opened for,
+// whatever happens to the key while it is open.
+
+import * as address from "./address.js";
+import { Refusal, ask, coalesced, queueLength, words } from "./ask.js";
+import { announceRelease, describeHold, name, prepare, tell } from "./dialogs.js";
+import { $, h, reconcile, say, sayParts } from "./dom.js";
+import { count, number } from "./format.js";
+import { kindOf, listIdentified } from "./markers.js";
+import { jobOf, matcher, spelled, visible } from "./names.js";
+
+/**
+ * A Choice is the state of the dialog. offered are the holds that it was opened for, and never
+ * changes. selected are the uids to release, and lock is the latest state of the key.
+ * @typedef {import("./row.js").Holder} Holder
+ * @typedef {import("./row.js").Lock} Lock
+ * @typedef {{ key: string, offered: Holder[], selected: Set<string>, lock: Lock, isBusy?: boolean }} Choice
+ */
+
+const NAMED = 3; // owners that a sentence names before it counts the rest
+
+/**
+ * A new object each time that the dialog opens.
+ * @type {Choice | undefined}
+ */
+let chosen;
+
+/**
+ * Opens the dialog. Of several holders, only those that the page's filter looks for are selected.
+ * @param {Lock} lock
+ */
+export function open(lock) {
+  const { key, holders } = lock;
+  const sought = new Set(holders.length === 1 ? holders : holders.filter(matcher(address.read())));
+  const offered = [...sought, ...holders.filter((holder) => !sought.has(holder))];
+  chosen = { key, offered, selected: new Set([...sought].map(({ uid }) => uid)), lock };
+  $("force-key").replaceChildren(...spelled(key));
+  say($("force-wrong"), "");
+  $("force-reason").value = "";
+  reconcile($("force-notes"), []);
+  draw();
+  $("force").showModal();
+  $("force-reason").focus();
+  look(true);
+}
+
+/** Fetches the lock again. The dialog does not rely on the list of locks, which may no longer show it. */
+export const look = coalesced(async () => {
+  if (!$("force").open) return;
+  const asked = chosen;
+  const { key } = asked;
+  try {
+    const { locks } = await listIdentified({ prefix: key, limit: 1, waiters: 1 }); // the key itself sorts first among those with this prefix
+    asked.lock = locks.find((lock) => lock.key === key) ?? { key, holders: [], waiters: [] };
+  } catch {
+    return; // the list of locks shows the error
+  }
+  if (asked === chosen) draw();
+}, 400);
+
+/** Reports whether an event may change what the dialog shows. */
+export function concerns({ type, key }) {
+  return $("force").open && (key === chosen.key || type === "gap");
+}
+
+/** @type {(holder: Holder) => string} */
+const idOf = ({ uid, version }) => `${version} ${uid}`;
+
+/**
+ * Splits the current holders into those that the dialog was opened for, and the newer ones.
+ * @param {Choice} choice
+ * @returns {{ remaining: Holder[], newer: Holder[] }}
+ */
+function compareHolders({ offered, lock }) {
+  const current = new Map(lock.holders.map((holder) => [idOf(holder), holder]));
+  const remaining = offered.map((holder) => current.get(idOf(holder))).filter(Boolean);
+  for (const holder of remaining) current.delete(idOf(holder));
+  return { remaining, newer: [...current.values()] };
+}
+
+function draw() {
+  const { key, offered, selected, lock, isBusy } = chosen;
+  const { remaining, newer } = compareHolders(chosen);
+  const isShared = offered.length > 1;
+  const kind = kindOf({ key, holders: remaining.length > 0 ? remaining : offered });
+  const queued = queueLength(lock);
+  const queue = queued > 0 ? `${count(queued, "request")} waiting.` : "no waiting requests.";
+  if (remaining.length === 0) sayParts($("force-facts"), "No longer held by ", ...ownersOf(offered), ".");
+  else sayParts($("force-facts"), "Held by ", isShared ? count(remaining.length, "owner") : name(remaining[0].uid), `; ${queue}`);
+  sayParts($("force-newer"), ...describeNewer(newer, remaining.length > 0));
+  reconcile($("force-notes"), remaining, idOf, isShared ? makeChoice : () => h("li", {}, "Held ", h("span")), (item, holder) => {
+    sayParts(item.lastChild, ...describeHold(holder, kind === "marker"));
+    if (isShared) item.querySelector("input").checked = selected.has(holder.uid);
+  });
+  say($("force-warning"), remaining.length > 0 ? warningOf(key, kind) : "");
+
+  const targets = remaining.filter(({ uid }) => selected.has(uid)).length;
+  $("force-all").parentElement.hidden = !isShared || remaining.length === 0;
+  $("force-all").checked = targets === remaining.length;
+  say($("force-do"), isShared && remaining.length > 0 ? `Release ${number(targets)} of ${number(remaining.length)}` : "Release");
+  $("force-do").disabled = isBusy || targets === 0;
+}
+
+/**
+ * Describes the holders that have acquired the key since the dialog opened.
+ * @param {Holder[]} newer
+ * @param {boolean} besideOthers whether some of the offered holds still exist
+ * @returns {(Node | string)[]}
+ */
+function describeNewer(newer, besideOthers) {
+  if (newer.length === 0) return [];
+  const advice = besideOthers ? ". This dialog does not release newer locks." : ". To release the new lock, cancel and open this dialog again.";
+  return [besideOthers ? "Now also held by " : "Now held by ", ...ownersOf(newer), advice];
+}
+
+/**
+ * Creates the list item of one of several holders.
+ * @param {Holder} holder
+ * @returns {HTMLLIElement}
+ */
+function makeChoice({ uid }) {
+  const box = h("input", { type: "checkbox" });
+  box.addEventListener("change", () => select([uid], box.checked));
+  return h("li", {}, h("label", { className: "choice" }, box, name(uid)), "Held ", h("span"));
+}
+
+/**
+ * @param {string[]} uids
+ * @param {boolean} isSelected
+ */
+function select(uids, isSelected) {
+  for (const uid of uids) {
+    if (isSelected) chosen.selected.add(uid);
+    else chosen.selected.delete(uid);
+  }
+  draw();
+}
+
+/**
+ * Describes what a release can cause. Any lock on KEY/done keeps a job with the key KEY from running.
+ * @param {string} key
+ * @param {import("./markers.js").Kind} kind
+ * @returns {string}
+ */
+function warningOf(key, kind) {
+  const job = visible(jobOf(key));
+  if (kind === "marker") return `This lock marks the job ${job} as done. If you release it, the job runs again the next time a machine starts it.`;
+  const overlap = "Releasing a lock does not stop its owner. If the owner is still running, two processes may act at the same time, which is safe only if the resource checks fencing tokens.";
+  return job ? `${overlap} If ${job} is a job, releasing this lock also lets it run again.` : overlap;
+}
+
+/**
+ * Names the first few owners, and counts the others.
+ * @param {{ uid: string }[]} holders
+ * @returns {(Node | string)[]}
+ */
+function ownersOf(holders) {
+  const named = holders.slice(0, NAMED).flatMap(({ uid }) => [", ", name(uid)]).slice(1);
+  return holders.length > NAMED ? [...named, ` and ${count(holders.length - NAMED, "more owner")}`] : named;
+}
+
+/**
+ * Returns the queries of the requests that release the selected holds. Each has the fencing token
+ * of an offered hold as its limit, so no request can release a newer lock, however often it is sent.
+ * @param {Choice} choice
+ * @returns {{ max_version: number, uid?: string }[]}
+ */
+function queriesOf({ offered, selected }) {
+  const targets = offered.filter(({ uid }) => selected.has(uid));
+  if (targets.length < offered.length) return targets.map(({ uid, version }) => ({ uid, max_version: version }));
+  return [{ max_version: targets.reduce((newest, { version }) => Math.max(newest, version), 1) }]; // 0 would mean no limit
+}
+
+async function release() {
+  const reason = $("force-reason").value.trim();
+  if (reason === "") return say($("force-wrong"), "Enter a reason.");
+  const asked = chosen;
+  const { key } = asked;
+  const here = () => asked === chosen && $("force").open; // the user can close the dialog before the response
+  asked.isBusy = true;
+  draw();
+  const released = [];
+  const confirmation = () => ["Released ", name(key), ", held by ", ...ownersOf(released), "."];
+  try {
+    // The key goes into the query: in a path browsers take "." and ".." for directories.
+    for (const query of queriesOf(asked)) released.push(...(await ask("DELETE", "locks", { key, reason, ...query })).released);
+    if (here()) $("force").close();
+    tell(...released.length > 0 ? confirmation() : ["Nothing to release: ", name(key), " is already free or has a new owner."]);
+  } catch (error) {
+    const unknown = !(error instanceof Refusal) || error.unknown;
+    const what = [...released.length > 0 ? [...confirmation(), " The next one failed. "] : [], `${unknown ? "The lock may have been released" : "Not released"}: ${words(error)}.`];
+    here() ? sayParts($("force-wrong"), ...what) : tell(name(key), ": ", ...what);
+  }
+  asked.isBusy = false;
+  draw();
+  look(true);
+  announceRelease();
+}
+
+export function start() {
+  prepare("force", release);
+  $("force-all").addEventListener("change", () => select(chosen.offered.map(({ uid }) => uid), $("force-all").checked));
+}
