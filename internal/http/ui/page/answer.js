@@ -1,6 +1,8 @@
 // What an answer of the server says about the past: the same rules as those of the command line, in
 // history_rows.go and history_verdict.go. testdata/past.json has cases for both.
 
+import { isGroup } from "./names.js";
+
 /**
  * Returns the entries of an answer, as { kind, of }, in their order. Without a time, the latest comes first. For a time, those who held the
  * key come first, then those who waited, each in the order in which it happened; a hold that began later was a request that waited.
@@ -40,7 +42,8 @@ export function command({ key, at, ...filter }) {
     const utc = new Date(time).toISOString();
     return `${/:\d\d:\d\dZ$/.test(time) ? utc.slice(0, 19).replace("T", " ") : utc.slice(0, 16)}Z`; // a second, or a minute
   });
-  const options = Object.entries({ ...(to ? { from, to } : { at: from }), ...filter }).filter(([, value]) => value);
+  const process = isGroup(filter.uid ?? "") && { search: filter.uid, uid: "" }; // --uid needs a whole uid
+  const options = Object.entries({ ...(to ? { from, to } : { at: from }), ...filter, ...process }).filter(([, value]) => value);
   const words = options.map(([name, value]) => `--${name}=${quoted(value)}`);
   if (key) words.push(key.startsWith("-") ? `-- ${quoted(key)}` : quoted(key));
   return `holdfast history --server=A,B ${words.join(" ")}`;

@@ -16,15 +16,15 @@ const MAX_PAGES = 5; // pages that are read while the search finds only other ow
  * Returns a page of the entries of the owner query.uid.
  * @param {(query: object) => Promise<Page>} get sends one request
  * @param {{ uid: string, search?: string, after?: string }} query
- * @param {boolean} maySearch whether a name that looks like a whole uid is searched for if no uid equals it
+ * @param {boolean} maySearch whether any name, and not only HOST/PID, is searched for if no uid equals it
  * @returns {Promise<Page>}
  */
 export async function getByOwner(get, query, maySearch) {
   const { uid: name, search = "" } = query;
-  if (!isGroup(name.trim())) {
+  if (!name.endsWith("/")) {
     const exact = await get(query);
     const isWholeUID = ownerFilter(name) !== name;
-    if (!isEmpty(exact) || isWholeUID || !maySearch) return exact;
+    if (!isEmpty(exact) || isWholeUID || !(maySearch || isGroup(name))) return exact;
   }
   let page = { next: query.after };
   for (let i = 0; i < MAX_PAGES; i++) {
