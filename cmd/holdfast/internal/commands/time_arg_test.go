@@ -40,8 +40,7 @@ func TestTimeArg(t *testing.T) {
 	}
 }
 
-// Unlike the web UI, the command line accepts exact instants and whole days, and rejects future
-// times.
+// Unlike the web UI, the command line accepts exact instants, and rejects future times.
 func TestTimeArgCommandLineForms(t *testing.T) {
 	now := time.Date(2026, 12, 21, 9, 30, 15, 0, time.FixedZone("CET", 3600))
 	for text, long := range map[string]time.Duration{"2026-12-01": 24 * time.Hour, "2026-12-01T02:10:00Z": 0, "2026-12-01T02:10:00.123+01:00": 0, "0s": 0} {

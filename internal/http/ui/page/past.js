@@ -88,7 +88,8 @@ export function show({ key, at, search, prefix, uid, view }) {
   if (!next.isShown) return;
   $("past-at").value = next.time ? typed(at) : "";
   $("past-at").setCustomValidity("");
-  $("past-now").hidden = next.time === undefined;
+  say($("past-wrong"), at && !next.time ? `The time in this link is not valid, so it is ignored: ${visible(at)}` : "");
+  $("past-now").hidden = at === "";
   refresh(true);
 }
 

@@ -1,7 +1,16 @@
 // Times as people type them and as programs print them, in the time zone of the browser. The command line reads the same: see time_arg.go.
 // testdata/times.json has cases for both.
 
-const units = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const units = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const LONGEST_AGO = 65_535 * units.d;
+
+// The zone names that the date command prints, by their offset from UTC in hours. Browsers know only a few of them.
+const zoneNames = new Map([
+  [-11, "SST"], [-10, "HST"], [-9, "AKST HDT"], [-8, "PST AKDT"], [-7, "MST PDT"], [-6, "CST MDT"], [-5, "EST CDT CST"], [-4, "AST EDT CDT"],
+  [-3.5, "NST"], [-3, "ADT"], [-2.5, "NDT"], [0, "WET"], [1, "CET MET WEST BST IST WAT"], [2, "CEST MEST EET CAT SAST IST"], [3, "EEST EAT MSK IDT"],
+  [5, "PKT"], [5.5, "IST"], [7, "WIB"], [8, "CST HKT PST AWST WITA"], [9, "JST KST WIT"], [9.5, "ACST"], [10, "AEST ChST"], [10.5, "ACDT"],
+  [11, "AEDT"], [12, "NZST"], [13, "NZDT"],
+]);
 
 // What comes before the time of day.
 const dates = [
@@ -14,22 +23,37 @@ const dayOfWeek = /^(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? +/;
 const clock = /^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d)(?:[.,]\d+)?)?(?<rest>[^\d:].*)?$/;
 
 /**
- * Returns the time that a text names, as the address has it, in UTC; or undefined. 02:10 is a whole minute, all else a second. When the
- * clocks are turned back, they show a time twice: it then lasts from the first one to the second, with a slash between them.
+ * Returns the time that a text names, as the address has it, in UTC; or undefined. 02:10 is a whole minute, a date is
+ * a whole day, and all else is a second. When the clocks are turned back, they show a time twice: it then lasts from the first
+ * one to the second, with a slash between them.
  */
 export function addressed(text, now = new Date()) {
   const given = text.trim().replace(/^\[(.*)\]$/, "$1"); // nginx prints brackets
   const ago = readAgo(given);
   if (ago !== undefined) return secondOf(now - ago);
+  if (/^\d{4}-\d\d-\d\d$/.test(given)) return wholeDay(given);
   const parts = partsOf(given.replace(dayOfWeek, ""));
   const times = parts ? timesOf(parts, now) : [];
   return times.map(parts?.second === undefined ? minuteOf : secondOf).join("/") || undefined;
 }
 
-/** Reads 90m, 2h ago or 1d12h, in ms; or returns undefined. */
+/** Reads 90m, 1.5h, 2h ago or 1d12h, in ms; or returns undefined. */
 function readAgo(text) {
-  const [whole, ...parts] = text.match(/^(?=\d)(\d{1,5} ?d)?(\d{1,5} ?h)?(\d{1,5} ?m)?(\d{1,5} ?s)?(?: ago)?$/) ?? [];
-  return whole && parts.reduce((sum, part) => sum + (part ? Number.parseInt(part, 10) * units[part.at(-1)] : 0), 0);
+  const terms = [...text.matchAll(/(\d+(?:\.\d*)?|\.\d+) ?([nuµm]?s|[mhd])/gy)];
+  const rest = text.slice(terms.map(([term]) => term).join("").length);
+  const ago = terms.reduce((sum, [, amount, unit]) => sum + amount * units[unit], 0);
+  return terms.length > 0 && ["", " ago"].includes(rest) && ago <= LONGEST_AGO ? ago : undefined;
+}
+
+/**
+ * Returns the first and the last minute of a local day, as the address has them; or undefined if there is no such day.
+ * @param {string} date such as 2026-12-20
+ * @returns {string | undefined}
+ */
+function wholeDay(date) {
+  const [year, month, day] = date.split("-").map(Number);
+  const [start, end] = [new Date(year, month - 1, day), new Date(year, month - 1, day + 1)];
+  return start.getFullYear() === year && start.getMonth() === month - 1 ? `${minuteOf(start)}/${minuteOf(end - 1)}` : undefined;
 }
 
 /** Returns the parts of a time, or undefined. */
@@ -49,7 +73,8 @@ function partsOf(text) {
 
 /** Returns the time with these parts, both if the clocks have shown it twice, or none. */
 function timesOf({ name, year, month, day, hour, minute, second = 0, zone }, now) {
-  const offset = offsetOf(zone);
+  const offset = offsetOf(zone) ?? localOffsetOf(zone, year ?? now.getFullYear());
+  if (zone && offset === undefined) return [];
   const on = (y, m, d) => (offset === undefined ? new Date(y, m, d, hour, minute, second) : new Date(Date.UTC(y, m, d, hour, minute, second) - offset));
   const today = [now.getFullYear(), now.getMonth(), now.getDate()];
   let time;
@@ -63,8 +88,7 @@ function timesOf({ name, year, month, day, hour, minute, second = 0, zone }, now
     if (name === "yesterday" || !name && time > now) time = on(today[0], today[1], today[2] - 1);
   }
   if (!time || offset !== undefined) return time ? [time] : [];
-  const times = [time, shownAgain(time)].filter(Boolean);
-  return zone ? times.filter((then) => zonesAt(then).includes(zone)) : times;
+  return [time, shownAgain(time)].filter(Boolean);
 }
 
 const months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
@@ -76,11 +100,17 @@ function offsetOf(zone) {
   return sign && (sign === "-" ? -1 : 1) * (hours * units.h + minutes * units.m);
 }
 
-/** Returns the short names of the browser's time zone at a time. For many zones, browsers only know a long one, such as China Standard Time. */
-function zonesAt(time) {
-  const name = (locale, timeZoneName) => new Intl.DateTimeFormat(locale, { timeZoneName }).formatToParts(time).find(({ type }) => type === "timeZoneName").value;
-  const short = ["en-GB", "en-US"].map((locale) => name(locale, "short")).filter((known) => !known.startsWith("GMT"));
-  return short.length > 0 ? short : [name("en", "long").replace(/[^A-Z]/g, "")];
+/**
+ * Returns the offset in ms of a zone name that fits the browser's standard or summer time in a year, or undefined. The name
+ * alone is ambiguous: CST is used in both Chicago and Shanghai.
+ * @param {string | undefined} zone
+ * @param {number | string} year
+ * @returns {number | undefined}
+ */
+function localOffsetOf(zone, year) {
+  const hours = [0, 6].map((month) => new Date(year, month).getTimezoneOffset() / -60).filter((offset) => zoneNames.get(offset)?.split(" ").includes(zone));
+  if (hours.length === 0) return undefined;
+  return (zone.endsWith("DT") ? Math.max(...hours) : Math.min(...hours)) * units.h;
 }
 
 /** Returns when the clocks of this time zone show a time again, or undefined. */
@@ -98,6 +128,7 @@ export const minuteOf = (time) => new Date(time - time % units.m).toISOString();
 /** Returns the first and the last millisecond of a time in the address, or undefined. */
 export function spanOf(at) {
   const [first, last = first] = at.split("/");
+  if (![first, last].every((time) => /^\d{4}-\d\d-\d\dT/.test(time))) return undefined; // Date.parse accepts almost any text
   const [from, until] = [Date.parse(first), Date.parse(last) + (/:\d\d:\d\dZ$/.test(last) ? units.s : units.m) - 1];
   return until > from ? { from, until } : undefined;
 }
@@ -106,5 +137,6 @@ export function spanOf(at) {
 export function typed(at) {
   const { from, until } = spanOf(at.split("/")[0]);
   const local = new Date(from - new Date(from).getTimezoneOffset() * units.m).toISOString().replace("T", " ");
+  if (wholeDay(local.slice(0, 10)) === at) return local.slice(0, 10);
   return local.slice(0, until - from < units.s ? 19 : 16);
 }
