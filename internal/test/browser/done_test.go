@@ -11,8 +11,9 @@ func TestJobThatIsDone(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	const by = "batch-2/812/VQ2HFLL3PXB63SFH"
-	s.lock(by, "", "report/1")()
+	endRun := s.lock(by, "", "report/1")
 	s.lockFor(20*time.Hour, by, "nightly", "report/1/done")
+	endRun()
 	s.lock("now", "", "report/2")
 	s.lock(by, "failed with status 3: nightly", "report/3")()
 	p := s.browse(desktop).waitLive()
@@ -48,7 +49,7 @@ func TestDoneMarkersAreHiddenUntilRequested(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	for i := range 60 { // more than a page
-		s.lock("batch", "", fmt.Sprintf("a-job-with-a-name-that-is-too-long-for-the-column-%02d/2026-03-01/done", i))
+		s.lock(runUID("batch"), "", fmt.Sprintf("a-job-with-a-name-that-is-too-long-for-the-column-%02d/2026-03-01/done", i))
 	}
 	s.lock("web", "", "order/1")
 	p := s.browse(laptop).waitLive()
@@ -66,4 +67,21 @@ func TestDoneMarkersAreHiddenUntilRequested(t *testing.T) {
 	p.js(`location.hash = "#search=column-07"`)
 	p.wantShown("empty", "only done markers")
 	p.wantShown("done-label", "Done markers (1)")
+}
+
+func TestOrdinaryLockOnAKeyThatEndsInDone(t *testing.T) {
+	t.Parallel()
+	s := serve(t)
+	s.lock("board-1", "", "tasks/done")
+	endRun := s.lock(runUID("web-1"), "", "tasks/1")
+	s.lock("web-1/812/VQ2HFLL3PXB63SFH", "", "tasks/1/done") // only the history shows that this is a marker
+	endRun()
+	p := s.browse(screen{width: 1280, height: 900, hash: "#search=tasks"}).waitLive()
+	p.wantText(rowKeys, "tasks/done")
+	p.wantShown("done-label", "Done markers (1)")
+	p.wantText(row("tasks/done")+`.querySelector(".tag").textContent`, "")
+	p.js(`location.hash = "#key=tasks/done"`)
+	p.wantText(`document.getElementById("key-mode").textContent`, "exclusive")
+	p.js(`document.getElementById("key-release").click()`)
+	p.wantShown("force", "If the owner is still running", "If tasks is a job")
 }

@@ -3,12 +3,14 @@ package browser
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp/kb"
 
-	"holdfast"
 	"holdfast/internal/test/needs"
 )
 
@@ -38,24 +40,117 @@ func TestForceAsksForAReasonAndReleases(t *testing.T) {
 	}
 }
 
-// The lock may change hands while the user types a reason.
-func TestForceDialogFollowsTheHolder(t *testing.T) {
+// wantHolders checks the owners of key in the store.
+func (s *testServer) wantHolders(key string, want ...string) {
+	s.t.Helper()
+	lock, err := s.store.Get(s.t.Context(), key)
+	var got []string
+	for _, holder := range lock.Holders {
+		got = append(got, holder.UID)
+	}
+	slices.Sort(got)
+	if err != nil || !slices.Equal(got, want) {
+		s.t.Errorf("%s is held by %q, %v; want %q", key, got, err, want)
+	}
+}
+
+const releaseIsDisabled = `document.querySelector("dialog[open] .danger").disabled`
+
+// The lock may change hands while the user types a reason. The page's filter may exclude the next owner.
+func TestForceDialogDoesNotReleaseTheNextOwner(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
 	s := serve(t)
 	unlock := s.lock("first", "call 555-0100 before you release it", "k")
 	s.enqueue("second", "", "k")
-	p := s.browse(desktop).waitLive()
+	p := s.browse(screen{width: 1280, height: 900, hash: "#uid=first"}).waitLive()
 	p.wantQueue("k", "second")
 	p.js(row("k") + `.querySelector(".release").click()`)
-	p.wantShown("force", "first", "1 request waiting", "Held for ", " s: call 555-0100 before you release it")
+	p.wantShown("force", "first", "1 request waiting", "Held for ", ": call 555-0100 before you release it")
+	p.press("stuck")
 	unlock()
-	p.wantShown("force", "second", "no waiting requests")
-	s.store.Force(t.Context(), holdfast.ForceRequest{Key: "k"})
-	p.wantShown("force", "No longer held")
-	p.press("too late")
+	p.wantShown("force", "No longer held by \u2068first", "Now held by \u2068second")
+	p.want(releaseIsDisabled, "true")
+	p.want(contrast, `""`)
+	s.wantHolders("k", "second")
+
+	p.js(`location.hash = "#key=k"`)
+	p.wantShown("key-holders", "second")
+	p.js(`document.getElementById("key-release").click()`)
+	p.press("stuck as well")
 	p.confirm()
-	p.wantShown("toast", "Nothing to release")
+	p.wantShown("toast", "held by \u2068second")
+	s.wantHolders("k")
+}
+
+// The first request takes effect, but its response is lost.
+func TestSecondClickAfterAnUnknownOutcomeSparesTheNextOwner(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	var deletes atomic.Int32
+	var isListBroken atomic.Bool
+	s := serve(t, func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.Method == http.MethodDelete:
+				isListBroken.Store(deletes.Add(1) == 1) // the second click comes before the dialog learns of the new owner
+				next.ServeHTTP(httptest.NewRecorder(), r)
+				w.WriteHeader(http.StatusGatewayTimeout)
+			case r.URL.Path == "/locks" && isListBroken.Load():
+				w.WriteHeader(http.StatusGatewayTimeout)
+			default:
+				next.ServeHTTP(w, r)
+			}
+		})
+	})
+	s.lock("first", "", "k")
+	p := s.browse(desktop).waitLive()
+	s.enqueue("second", "", "k")
+	p.wantQueue("k", "second")
+	p.js(row("k") + `.querySelector(".release").click()`)
+	p.press("stuck")
+	p.confirm()
+	p.wantShown("force-wrong", "The lock may have been released")
+	p.confirm()
+	isListBroken.Store(false)
+	p.wantShown("force", "Now held by \u2068second")
+	p.want(releaseIsDisabled, "true")
+	s.wantHolders("k", "second")
+}
+
+func TestForceDialogReleasesTheSelectedOwnersOfASharedLock(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	var owners []string
+	for i := range 8 {
+		owners = append(owners, fmt.Sprint("reader-", i+1))
+		s.share(owners[i], "catalog", 20, 10*time.Minute)
+	}
+	p := s.browse(screen{width: 390, height: 844, hash: "#search=reader-8"}).waitLive()
+	p.wantHolder("catalog", "reader-8")
+	p.js(row("catalog") + `.querySelector(".release").click()`)
+	p.wantShown("force", append(owners[:8:8], "Held by 8 owners", "Release 1 of 8")...)
+	p.want(contrast, `""`)
+	p.press("reader-8 hangs")
+	p.confirm()
+	p.wantShown("toast", "held by \u2068reader-8\u2069.")
+	s.wantHolders("catalog", owners[:7]...)
+
+	p.js(`location.hash = "#key=catalog"`)
+	p.wantShown("key-mode", "shared by 7")
+	p.js(`document.getElementById("key-release").click()`)
+	p.want(releaseIsDisabled, "true")
+	p.press("maintenance")
+	s.share("newcomer", "catalog", 20, 10*time.Minute)
+	p.wantShown("force", "Now also held by \u2068newcomer")
+	p.js(`document.querySelector("#force-notes input").click()`)
+	p.wantShown("force-do", "Release 1 of 7")
+	p.js(`document.getElementById("force-all").click()`)
+	p.wantShown("force-do", "Release 7 of 7")
+	p.confirm()
+	p.wantShown("toast", "reader-1", "and 4 more owners.")
+	s.wantHolders("catalog", "newcomer")
 }
 
 // A proxy may send the request twice, and the next owner may be granted the lock
@@ -108,29 +203,6 @@ func TestForceShowsTheRefusal(t *testing.T) {
 	p.wantShown("force-wrong", "Not released: no leader")
 	p.press(kb.Escape)
 	p.want(`document.getElementById("force").open`, "false")
-}
-
-// The filter excludes the next owner, but the button would release its hold.
-func TestForceDialogFollowsAHolderOutsideTheFilter(t *testing.T) {
-	t.Parallel()
-	needs.Long(t)
-	s := serve(t)
-	unlock := s.lock("first", "", "k")
-	s.enqueue("second", "", "k")
-	l := desktop
-	l.hash = "#uid=first"
-	p := s.browse(l).waitLive()
-	p.wantQueue("k", "second")
-	p.js(row("k") + `.querySelector(".release").click()`)
-	p.wantShown("force", "first", "1 request waiting")
-	unlock()
-	p.wantRemoved("k")
-	p.wantShown("force", "Held by", "second", "no waiting requests")
-	s.store.Force(t.Context(), holdfast.ForceRequest{Key: "k"})
-	p.wantShown("force", "No longer held")
-	s.lock("third", "", "k2") // does not concern k
-	s.lock("fourth", "", "k")
-	p.wantShown("force", "Held by", "fourth")
 }
 
 // A user who reads that nothing was released would try again, and release the next owner.

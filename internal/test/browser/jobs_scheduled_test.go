@@ -38,3 +38,33 @@ func TestScheduledJobsShowWhenTheyAreDueAndFailuresShowTheirKey(t *testing.T) {
 		p.want(contrast, `""`)
 	}
 }
+
+func TestJobRowNamesTheRunThatNeedsAttention(t *testing.T) {
+	t.Parallel()
+	s := serve(t)
+	s.store.ExpectJobs(jobs.Expected{{Prefix: "import/", MaxAge: time.Millisecond}})
+	s.lock(runUID("web-4"), "", "import/1")
+	s.succeedRun("web-5", "import/2")
+
+	const yesterday, today = "report/2026-03-01T01:00Z", "report/2026-03-02T01:00Z"
+	s.finishRun("web-2", yesterday, "failed with status 3")
+	s.finishRun("web-3", today, "failed with status 4")
+	s.succeedOnSchedule(yesterday, time.Now().Add(-time.Hour))
+
+	s.succeedOnSchedule("legacy/2026-03-01T01:00Z", time.Now().Add(-time.Hour))
+	s.lock("laptop/9/VQ2HFLL3PXB63SFH", "retired by alice", "legacy/retired/done")
+
+	p := s.browse(screen{width: 1280, height: 800, hash: "#view=jobs"}).waitLive()
+	for name, want := range map[string]string{"import": "late web-4 import/1", "report": "failed web-3 " + today, "legacy": "retired – "} {
+		p.wantText(`[".outcome", ".machine", ".failed-key"].map((part) => `+jobRow(name)+`?.querySelector(part).textContent).join(" ")`, want)
+	}
+	p.wantShown("job-rows", "late: the next success is overdue", "by alice")
+	p.want(`/--done|no success in 1 s|succeeded/.test(document.getElementById("job-rows").innerText)`, "false")
+	p.want(contrast, `""`)
+}
+
+func TestExampleOfTheEmptyJobsViewNamesTheServer(t *testing.T) {
+	t.Parallel()
+	s := serve(t)
+	s.browse(screen{width: 1280, height: 800, hash: "#view=jobs"}).waitLive().wantShown("jobs-empty", "holdfast run --server "+s.url("")+" --key")
+}

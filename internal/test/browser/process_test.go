@@ -151,3 +151,26 @@ func TestPossibleDoneMarkerIsKeptWithoutAHistory(t *testing.T) {
 	})`)
 	p.want(`String(window.verdicts)`, `"true,false"`)
 }
+
+func TestProcessDialogShowsNotesAndRenewalsAndNoticesARestart(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	const uid = "ci-7/123/VQ2HFLL3PXB63SFH"
+	s.lockFor(time.Hour, uid, "DO NOT INTERRUPT", "migrate")
+	p := s.browse(screen{width: 390, height: 844, hash: "#uid=" + uid}).waitLive()
+	p.wantHolder("migrate", uid)
+	p.js(`document.getElementById("process-open").click()`)
+	p.wantShown("process", "DO NOT INTERRUPT", "A healthy owner will renew by")
+	p.want(`document.getElementById("process").innerText.includes("dead")`, "false")
+
+	s.down()
+	s.store.Close()
+	s.store = memory.New()
+	s.up()
+	p.press("ci-7 is gone")
+	p.confirm()
+	p.wantShown("process-wrong", "Cancel and open this dialog again")
+	p.want(`document.getElementById("process").innerText.includes("as_of")`, "false")
+	p.want(releaseIsDisabled, "true")
+}

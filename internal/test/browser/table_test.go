@@ -69,7 +69,7 @@ func withOverdueOwners(next http.Handler) http.Handler {
 func TestContendedAndOverdueLocksComeFirst(t *testing.T) {
 	t.Parallel()
 	s := serve(t, withOverdueOwners)
-	s.overdueLock("a/done") // the mark of a finished job is never overdue
+	s.lockFor(24*time.Hour, runUID("web-1"), "", "a/done") // the mark of a finished job is never overdue
 	s.lock("u", "", "b-healthy", "d-contended")
 	s.overdueLock("c-overdue")
 	s.overdueLock("e-both")

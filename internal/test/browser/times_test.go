@@ -1,0 +1,46 @@
+package browser
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/chromedp/cdproto/emulation"
+
+	"holdfast/internal/test/needs"
+)
+
+// The command line is tested with the same cases.
+func TestBrowserReadsTheTimesOfTheCommandLine(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	file, err := os.ReadFile("../../http/ui/testdata/times.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var cases []struct {
+		Zone, Now string
+		Times     map[string]string
+	}
+	if err := json.Unmarshal(file, &cases); err != nil {
+		t.Fatal(err)
+	}
+	p := serve(t).browse(screen{width: 1280, height: 900, hash: "#view=history&at=half+past+2"}).waitLive()
+	p.js(`import("./ui/when.js").then(({ addressed, spanOf }) => (window.read = (text, now) =>
+		Object.values(spanOf(addressed(text, new Date(now)) ?? "") ?? {}).map((time) => new Date(time).toISOString().slice(0, 19)).join(" to ")))`)
+	p.want(`typeof read`, `"function"`)
+	for _, test := range cases {
+		send(p, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: test.Zone})
+		for text, want := range test.Times {
+			if got := p.js(fmt.Sprintf("read(%s, %s)", quote(text), quote(test.Now))); got != quote(want) {
+				t.Errorf("%s: %q: got %s, want %q", test.Zone, text, got, want)
+			}
+		}
+	}
+
+	p.wantShown("past-wrong", "The time in this link is not valid", "half past 2")
+	p.js(`document.getElementById("past-at").value = "2026-03-01"; document.getElementById("past-at").dispatchEvent(new Event("change"))`)
+	p.wantText(`document.getElementById("past-wrong").textContent`, "")
+	p.wantText(`document.getElementById("past-at").value`, "2026-03-01")
+}
