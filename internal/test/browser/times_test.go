@@ -26,7 +26,7 @@ func TestBrowserReadsTheTimesOfTheCommandLine(t *testing.T) {
 	if err := json.Unmarshal(file, &cases); err != nil {
 		t.Fatal(err)
 	}
-	p := serve(t).browse(screen{width: 1280, height: 900, hash: "#view=history&at=half+past+2"}).waitLive()
+	p := serve(t).browse(screen{width: 1280, height: 900, hash: "#view=history"}).waitLive()
 	p.js(`import("./ui/when.js").then(({ addressed, spanOf }) => (window.read = (text, now) =>
 		Object.values(spanOf(addressed(text, new Date(now)) ?? "") ?? {}).map((time) => new Date(time).toISOString().slice(0, 19)).join(" to ")))`)
 	p.want(`typeof read`, `"function"`)
@@ -39,8 +39,8 @@ func TestBrowserReadsTheTimesOfTheCommandLine(t *testing.T) {
 		}
 	}
 
-	p.wantShown("past-wrong", "The time in this link is not valid", "half past 2")
+	send(p, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "UTC"})
 	p.js(`document.getElementById("past-at").value = "2026-03-01"; document.getElementById("past-at").dispatchEvent(new Event("change"))`)
-	p.wantText(`document.getElementById("past-wrong").textContent`, "")
+	p.want(`location.hash.includes("at=2026-03-01T00")`, "true")
 	p.wantText(`document.getElementById("past-at").value`, "2026-03-01")
 }

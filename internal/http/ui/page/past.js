@@ -88,8 +88,7 @@ export function show({ key, at, search, prefix, uid, view }) {
   if (!next.isShown) return;
   $("past-at").value = next.time ? typed(at) : "";
   $("past-at").setCustomValidity("");
-  say($("past-wrong"), at && !next.time ? `The time in this link is not valid, so it is ignored: ${visible(at)}` : "");
-  $("past-now").hidden = at === "";
+  $("past-now").hidden = next.time === undefined;
   refresh(true);
 }
 
