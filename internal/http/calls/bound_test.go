@@ -328,3 +328,30 @@ func TestBoundHoldIsReleasedIfItsOwnerDiesDuringARenewal(t *testing.T) {
 		}
 	})
 }
+
+// newLeader reports holders as a leader does that took over at the time elected.
+type newLeader struct {
+	storeapi.Store
+	elected time.Time
+}
+
+func (s newLeader) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {
+	lock, err := s.Store.GetLimited(ctx, key, limit)
+	for i := range lock.Holders {
+		lock.Holders[i].Held, lock.Holders[i].Heard = time.Since(s.elected), time.Since(s.elected)
+	}
+	return lock, err
+}
+
+func TestElectionBeforeTheFirstReadingDoesNotKeepBoundHold(t *testing.T) {
+	withReaders(t, 1, func(t *testing.T, r *Runner, c *Connection, store *holderCounter) {
+		time.Sleep(time.Minute)
+		r.bound.service = newLeader{store, time.Now()}
+		time.Sleep(r.BindGrace / 3)
+		r.ConnectionClosed(c)
+		time.Sleep(2 * r.BindGrace)
+		if got := owners(t, store); len(got) != 0 {
+			t.Errorf("got the owners %v, want none", got)
+		}
+	})
+}
