@@ -91,8 +91,9 @@ beside test-python target test-typescript
 unset HOLDFAST_TEST_BUSY
 phase many-locks many_locks
 
-# The scenarios, the sweep and the failovers use the client that test-typescript compiles.
+# The next three phases and the failovers use the client that test-typescript compiles.
 phase scenarios sh script/test-python.sh scenarios
+phase foreign sh script/test-python.sh foreign
 phase sweep sh script/test-python.sh sweep
 target test-modules
 if [ "$suite" = merge ]; then

@@ -1,8 +1,9 @@
 #!/bin/sh
 # Tests clients/python against a real server. With the argument "scenarios", it runs clients/scenarios
-# with all clients instead, and with "sweep", a sample of the sweep of outages. Without Python 3.11 it
-# is skipped, unless HOLDFAST_TEST_ALL is set. It prefers Debian's Python, because some tests need
-# Debian packages. HOLDFAST_TEST_PYTHON selects another interpreter.
+# with all clients instead, with "foreign", the table of foreign responses, and with "sweep", a sample
+# of the sweep of outages. Without Python 3.11 it is skipped, unless HOLDFAST_TEST_ALL is set. It
+# prefers Debian's Python, because some tests need Debian packages. HOLDFAST_TEST_PYTHON selects
+# another interpreter.
 set -eu
 
 # run_tests PYTHON: run the client's tests. They mostly wait for other processes, so four files run
@@ -69,6 +70,10 @@ fi
 
 # The TypeScript client has already been compiled by its own tests.
 export PYTHONPATH="$PWD/clients/python"
+if [ "$1" = foreign ]; then
+	$python clients/scenarios/foreign.py
+	exit
+fi
 if [ "$1" = sweep ]; then
 	sample=75
 	[ -z "${HOLDFAST_TEST_QUICK:-}" ] || sample=0 # only the fixed cells

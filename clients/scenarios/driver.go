@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"net/url"
 	"os"
 	"strconv"
 	"strings"
@@ -34,6 +35,10 @@ func main() {
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		words := strings.Fields(lines.Text())
 		name, verb := words[0], words[1]
+		if verb == "connect" {
+			locks = connect(words[2], milliseconds(words[3]))
+			continue
+		}
 		if verb == "schedule" {
 			works[name] = startSchedule(locks, name, words[2:])
 			continue
@@ -54,7 +59,7 @@ func main() {
 			go works[name].requestInside(locks, verb, keysOf(words[2], words[3:]))
 			continue
 		}
-		if verb != "hold" && verb != "once" {
+		if verb != "hold" && verb != "once" && verb != "lead" {
 			works[name].do(verb)
 			continue
 		}
@@ -62,11 +67,35 @@ func main() {
 		ctx, cancel := context.WithCancel(context.Background())
 		w.giveUp = cancel
 		works[name] = w
-		if verb == "hold" {
+		switch verb {
+		case "hold":
 			go w.hold(ctx, locks, words[2], words[3:], w.options(words[3:], works))
-		} else {
+		case "lead":
+			go w.lead(ctx, locks.Election(words[2], w.options(words[3:], works)...))
+		default:
 			go w.once(ctx, locks, words[2], milliseconds(words[3]), w.options(words[4:], works))
 		}
+	}
+}
+
+// connect returns a client for server that takes its other settings from the environment.
+func connect(server string, patience time.Duration) *client.Client {
+	if err := os.Setenv("HOLDFAST_SERVER", server); err != nil {
+		log.Fatal(err)
+	}
+	locks, err := client.Options{Patience: patience, Observer: jobWarner{}}.FromEnv()
+	if err != nil {
+		log.Fatal(err)
+	}
+	return locks
+}
+
+// jobWarner logs a success that was not recorded, as the other clients do by themselves.
+type jobWarner struct{}
+
+func (jobWarner) Observe(_ context.Context, e client.Event) {
+	if e.Type == client.NotRecorded {
+		log.Printf("the job may run again: %v", e.Err)
 	}
 }
 
@@ -118,8 +147,9 @@ func milliseconds(text string) time.Duration { return time.Duration(number(text)
 
 func (w *work) say(word string) { fmt.Println(w.name, word) }
 
-// sayRejected reports the error code of err, or "gave-up" if it has none.
+// sayRejected reports the message of err, and then its error code, or "gave-up" if it has none.
 func (w *work) sayRejected(err error) {
+	fmt.Println(w.name+"/error", url.PathEscape(fmt.Sprintf("%T: %v", err, err)))
 	if code := holdfast.ErrorCode(err); code != "" {
 		w.say(string(code))
 	} else {
@@ -161,6 +191,15 @@ func (w *work) hold(ctx context.Context, locks *client.Client, key string, words
 	if errors.Is(held.Err(), client.ErrLost) {
 		w.say("lost")
 	}
+}
+
+func (w *work) lead(ctx context.Context, election *client.Election) {
+	w.sayRejected(election.Lead(ctx, func(ctx context.Context, token holdfast.Token) error {
+		w.watch(ctx, []holdfast.Token{token})
+		w.say("held")
+		<-ctx.Done()
+		return nil
+	}))
 }
 
 // block only sleeps, because a Go program has no event loop that its work could block.

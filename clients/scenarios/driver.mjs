@@ -4,12 +4,14 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { setImmediate, setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { inspect } from "node:util";
 import { fenced, Holdfast, HoldfastError } from "../typescript/dist/node.js";
 import { startSchedule } from "./schedule.mjs";
 import { roundTrip } from "./text.mjs";
 
 // Node uses the stream, unless the program sends the requests itself.
-const holdfast = Holdfast.fromEnv(process.argv[2] === "http" ? { fetch } : {});
+const transport = process.argv[2] === "http" ? { fetch } : {};
+let holdfast = Holdfast.fromEnv(transport);
 const works = new Map(); // by the name of the owner
 const say = (name, word) => console.log(name, word);
 
@@ -35,7 +37,18 @@ function begin(name, words) {
   return { work, options };
 }
 
-const refusal = (error) => (error instanceof HoldfastError ? error.code : "gave-up");
+/** Replaces the client for later commands. */
+function connect(server, patience) {
+  process.env.HOLDFAST_SERVER = server;
+  holdfast = Holdfast.fromEnv({ ...transport, patience });
+}
+
+/** Reports an error's message, what `console.error` would print, and the error code, or "gave-up" if it has none. */
+function sayFailed(name, error) {
+  say(`${name}/error`, encodeURIComponent(String(error).toWellFormed()));
+  say(`${name}/details`, encodeURIComponent(inspect(error, { depth: 5 })));
+  say(name, error instanceof HoldfastError ? error.code : "gave-up");
+}
 
 /** Reports the lock tokens with which an owner's work starts, and later its interruption. */
 function watchWork(name, tokens, signal) {
@@ -49,7 +62,7 @@ async function hold(name, key, words) {
   try {
     work.hold = slots ? (await holdfast.slot(key, Number(slots), options)).hold : await holdfast.hold(keysOf(key, words), options);
   } catch (error) {
-    say(name, refusal(error));
+    sayFailed(name, error);
     return;
   }
   watchWork(name, work.hold.tokens, work.hold.signal);
@@ -57,6 +70,20 @@ async function hold(name, key, words) {
     if (work.hold.over?.code === "lost") say(name, "lost");
   });
   say(name, "held"); // from now on, the process may be paused
+}
+
+async function lead(name, key, words) {
+  const { signal, ...options } = begin(name, words).options;
+  const work = (term, token) => {
+    watchWork(name, [token], term);
+    say(name, "held");
+    return new Promise((resolve) => term.addEventListener("abort", resolve));
+  };
+  try {
+    await holdfast.election(key, options).lead(work, { signal });
+  } catch (error) {
+    sayFailed(name, error);
+  }
 }
 
 async function unlock(name, held) {
@@ -76,7 +103,7 @@ async function requestInside(name, verb, key, words, { signal }) {
     }
     say(name, "granted");
   } catch (error) {
-    say(name, refusal(error));
+    sayFailed(name, error);
   }
 }
 
@@ -97,7 +124,8 @@ async function once(name, key, done, words) {
   try {
     say(name, (await holdfast.once(key, { done: Number(done), ...options }, job)) ?? "done");
   } catch (error) {
-    say(name, error.message === "failed" ? "failed" : refusal(error));
+    if (error.message === "failed") say(name, "failed");
+    else sayFailed(name, error);
   }
 }
 
@@ -154,6 +182,8 @@ async function book(name, { tokens }) {
 for await (const line of createInterface({ input: process.stdin })) {
   const [name, verb, key, ...words] = line.split(" ");
   const work = works.get(name);
+  if (verb === "connect") connect(key, Number(words[0]));
+  if (verb === "lead") void lead(name, key, words);
   if (verb === "hold") void hold(name, key, words);
   if (verb === "once") void once(name, key, words[0], words.slice(1));
   if (verb === "schedule") works.set(name, startSchedule(holdfast, name, key, words[0], optionsIn(words.slice(1))));

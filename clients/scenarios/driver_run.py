@@ -1,12 +1,14 @@
 """A scenario driver that starts a `holdfast run` process for each owner;
-run.py describes the protocol. It supports only the commands that sweep.py
-needs."""
+run.py describes the protocol. It supports only the commands that foreign.py
+and sweep.py need. A standby (`lead`) is a process that waits for its key."""
 
 import contextlib
 import os
+import signal
 import subprocess
 import sys
 import threading
+from urllib.parse import quote
 
 # The command under the lock. It works until it can read a line.
 SCRIPT = """
@@ -44,6 +46,7 @@ class Run:
         if "within" in options:
             env["HOLDFAST_WITHIN"] = runs[options.pop("within")].uid
         flags = [FLAGS[option].format(v) for option, v in options.items()]
+        flags += client_flags
         if self.is_job:
             flags.append(f"--done={words[0]}ms")
         command = [env["HOLDFAST_TEST_SERVER"], "run", "-k", key, *flags]
@@ -52,9 +55,18 @@ class Run:
             env=env,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
             text=True,
         )
+        self.log = ""
+        self.logger = threading.Thread(target=self.copy_log, daemon=True)
+        self.logger.start()
         threading.Thread(target=self.report, daemon=True).start()
+
+    def copy_log(self) -> None:
+        for line in self.process.stderr:
+            self.log += line
+            os.write(sys.stderr.fileno(), line.encode())
 
     def report(self) -> None:
         for line in self.process.stdout:
@@ -66,6 +78,9 @@ class Run:
             else:
                 say(f"{self.name}/work", event)
         status = self.process.wait()
+        self.logger.join()
+        if self.log:
+            say(f"{self.name}/error", quote(self.log))
         if self.gave_up:
             say(self.name, "gave-up")
         elif status == 0:
@@ -84,14 +99,25 @@ class Run:
             say(self.name, "unsupported")
 
 
+def kill_all(*_: object) -> None:
+    for run in runs.values():
+        run.process.kill()
+    os._exit(0)
+
+
 def main() -> None:
+    signal.signal(signal.SIGTERM, kill_all)
     for line in sys.stdin:
         name, verb, *arguments = line.split()
-        if verb in ("hold", "once"):
+        if verb == "connect":
+            os.environ["HOLDFAST_SERVER"] = arguments[0]
+            client_flags[:] = [f"--patience={arguments[1]}ms"]
+        elif verb in ("hold", "once", "lead"):
             runs[name] = Run(name, verb, *arguments)
         else:
             runs[name].do(verb)
 
 
 runs: dict[str, Run] = {}  # by owner name
+client_flags: list[str] = []  # from the last `connect`
 main()

@@ -1,10 +1,11 @@
 """A scenario driver for Python programs without asyncio; run.py describes the
 protocol. It uses threads, or gevent if that is its argument. With the argument
 "on-lost", it passes that callback, without which a program learns of a loss
-only when it checks. It supports only the commands that pause_grid.py and
-sweep.py need."""
+only when it checks. It supports only the commands that foreign.py,
+pause_grid.py and sweep.py need."""
 
 import ctypes
+import os
 import queue
 import signal
 import sys
@@ -20,7 +21,8 @@ if USES_GEVENT:
     monkey.patch_all()
 
 import suspend  # noqa: E402 (must follow the patch)
-from holdfast_lock import Client, Error  # noqa: E402
+from failure import report  # noqa: E402
+from holdfast_lock import Client, Held  # noqa: E402
 
 # A call through CDLL blocks all greenlets. A call through PyDLL also keeps the
 # global interpreter lock, so it blocks all threads.
@@ -50,6 +52,8 @@ class Work:
     def __init__(self, name: str, verb: str, key: str, *words: str) -> None:
         self.name = name
         self.is_job = verb == "once"
+        self.campaign: Callable[[], None] | None = None
+        locks = clients[-1]
         self.commands: queue.Queue[list[str]] = queue.Queue()
         self.must_give_up = False
         given = dict(word.split("=") for word in words if "=" in word)
@@ -62,7 +66,10 @@ class Work:
             options["within"] = works[given["within"]].held
         if "limit" in given:
             options.update(mode=given["mode"], limit=int(given["limit"]))
-        if self.is_job:
+        if verb == "lead":
+            exp = options["exp"]
+            self.campaign = lambda: locks.lead(key, self.work, exp=exp)
+        elif self.is_job:
             self.block = locks.once(key, done=int(words[0]) / 1000, **options)
         elif "slots" in given:
             self.block = locks.slot(key, int(given["slots"]), **options)
@@ -76,14 +83,20 @@ class Work:
     def run(self) -> str:
         """Runs the block, and returns the word that reports its result."""
         try:
-            with self.block as self.held:
-                tokens = [f"{t.key}@{t.version}" for t in self.held.tokens]
-                say(f"{self.name}/tokens", ",".join(tokens))
-                say(self.name, "works" if self.is_job else "held")
-                self.follow_commands()
-        except Error as error:
-            return error.code
+            if self.campaign:
+                self.campaign()  # ends only with an exception
+            with self.block as held:
+                self.work(held)
+        except Exception as error:
+            return report(self.name, error)
         return "did" if self.is_job else "unlocked"
+
+    def work(self, held: Held) -> None:
+        self.held = held
+        tokens = [f"{t.key}@{t.version}" for t in held.tokens]
+        say(f"{self.name}/tokens", ",".join(tokens))
+        say(self.name, "works" if self.is_job else "held")
+        self.follow_commands()
 
     def follow_commands(self) -> None:
         while True:
@@ -145,7 +158,10 @@ def start_thread(target: Callable[[], None]) -> None:
 def read_commands() -> None:
     while line := read_line():
         name, verb, *arguments = line.split()
-        if verb in ("hold", "once"):
+        if verb == "connect":
+            os.environ["HOLDFAST_SERVER"] = arguments[0]
+            clients.append(Client(patience=int(arguments[1]) / 1000))
+        elif verb in ("hold", "once", "lead"):
             works[name] = Work(name, verb, *arguments)
             main_thread.start(works[name])
         elif name not in works:
@@ -159,7 +175,7 @@ def read_commands() -> None:
     main_thread.assigned.put(None)
 
 
-locks = Client()
+clients = [Client()]  # new work uses the last one
 works: dict[str, Work] = {}  # by owner name
 main_thread = MainThread()
 start_thread(read_commands)

@@ -37,7 +37,7 @@ class Driver:
         for line in self.process.stdout:
             self._on_report(*line.split())
 
-    def _on_report(self, name: str, word: str) -> None:
+    def _on_report(self, name: str, word: str = "") -> None:
         if word == "unsupported":
             self.unsupported = True
         self.of(name).put(word)

@@ -50,10 +50,16 @@ A driver also reports NAME lost as soon as a hold is lost, which cancels a
 running job. The seat is the only row of the table `seat` in the SQLite
 database at $SEATS. Its column `who` is empty while the seat is free.
 
-Only sweep.py needs one more option and two more reports. With slots=N, `hold`
+sweep.py needs one more option and two more reports. With slots=N, `hold`
 acquires one of N slots. Before NAME held or NAME works, a driver reports
 NAME/tokens KEY@VERSION,… with the lock tokens. It reports NAME/work
 interrupted as soon as the library tells the work to stop, before any cleanup.
+
+foreign.py needs those reports, and two more commands. `NAME connect URL MS`
+makes later commands use a new client with this URL and patience. `NAME lead
+KEY exp=MS` campaigns, and reports NAME held when it is elected. Before an
+error code, a driver reports NAME/error MESSAGE, and may report NAME/details
+TRACEBACK. Both texts are percent-encoded.
 
 A driver reports NAME unsupported for a command or an option that its library
 lacks. The scenario then fails, unless you pass --allow-unsupported.

@@ -23,7 +23,6 @@ import argparse
 import contextlib
 import itertools
 import resource
-import subprocess
 import sys
 import tempfile
 import threading
@@ -31,13 +30,11 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-from sweep_cells import CLIENTS, DEPLOYMENTS, FIXED, Cell, parse_cell, round_of
+from drivers import CLIENTS, prepare
+from sweep_cells import DEPLOYMENTS, FIXED, Cell, parse_cell, round_of
 from sweep_servers import Deployment, redis_server
 from sweep_trial import Outcome, Setup, run_cell
-
-HERE = Path(__file__).resolve().parent
 
 COLUMNS = "cells", "failed", "void", "missed", "lost", "orphan", "unknown"
 
@@ -131,25 +128,13 @@ def set_up(cells: list[Cell]) -> Iterator[Setup]:
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
     with contextlib.ExitStack() as stack:
         work = stack.enter_context(tempfile.TemporaryDirectory())
-        if any(cell.client == "go" for cell in cells):
-            build = "go", "build", "-o", f"{work}/driver", "."
-            subprocess.run(build, cwd=HERE, check=True)
-        drivers = {
-            "go": [f"{work}/driver"],
-            "threads": [sys.executable, f"{HERE}/driver_sync.py", "on-lost"],
-            "asyncio": [sys.executable, f"{HERE}/driver.py"],
-            "typescript": ["node", f"{HERE}/driver.mjs"],
-            "typescript-http": ["node", f"{HERE}/driver.mjs", "http"],
-            "run": [sys.executable, f"{HERE}/driver_run.py"],
-        }
-        # Without cached bytecode, each Python driver would compile the client.
-        env = {"PYTHONPYCACHEPREFIX": work, "PYTHONDONTWRITEBYTECODE": ""}
+        commands, env = prepare({cell.client for cell in cells}, work)
         port = stack.enter_context(redis_server())
         deployments = {
             kind: stack.enter_context(Deployment(kind, port))
             for kind in DEPLOYMENTS
         }
-        yield Setup(drivers, env, deployments, port)
+        yield Setup(commands, env, deployments, port)
 
 
 def new_parser() -> argparse.ArgumentParser:

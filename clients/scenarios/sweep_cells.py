@@ -4,7 +4,7 @@ import itertools
 import random
 from typing import NamedTuple
 
-CLIENTS = "go", "threads", "asyncio", "typescript", "typescript-http", "run"
+from drivers import CLIENTS
 
 WAITS = "zero", "finite", "endless"
 

@@ -1,4 +1,4 @@
-"""The deployments against which sweep.py runs its cells."""
+"""The deployments against which sweep.py and foreign.py run."""
 
 import contextlib
 import itertools
@@ -55,7 +55,8 @@ def redis_server() -> Iterator[int]:
 
 
 class Deployment:
-    """One server with the disk store, three nodes, or two servers on Redis."""
+    """One server with the disk store ("single") or the memory store, three
+    nodes, or two servers on Redis."""
 
     def __init__(self, kind: str, redis_port: int) -> None:
         self.kind = kind
@@ -77,6 +78,8 @@ class Deployment:
     def _start(self) -> None:
         if self.kind == "single":
             self._add("--store=disk")
+        elif self.kind == "memory":
+            self._add("--store=memory")
         elif self.kind == "cluster":
             for node in "a", "b", "c":
                 peer = f"--peer-addr=127.0.0.1:{free_port()}"
