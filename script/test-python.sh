@@ -75,7 +75,7 @@ if [ "$1" = foreign ]; then
 	exit
 fi
 if [ "$1" = sweep ]; then
-	sample=75
+	sample=73
 	[ -z "${HOLDFAST_TEST_QUICK:-}" ] || sample=0 # only the fixed cells
 	$python clients/scenarios/sweep.py --seed "${RAPID_SEED:-1}" --sample $sample
 	exit

@@ -33,14 +33,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 from drivers import CLIENTS, prepare
 from sweep_cells import DEPLOYMENTS, FIXED, Cell, parse_cell, round_of
+from sweep_lag import LagMeter
 from sweep_servers import Deployment, redis_server
 from sweep_trial import Outcome, Setup, run_cell
 
 COLUMNS = "cells", "failed", "void", "missed", "lost", "orphan", "unknown"
-
-# The longest stall of the checker that leaves a cell valid, in seconds. With a
-# TTL of 3 s, a client reports a loss only 0.3 s before the lock expires.
-MAX_LAG = 0.2
 
 # The share of a client's cells that may miss their outage.
 MAX_MISSED = 0.05
@@ -55,46 +52,18 @@ REPEAT = (
 )
 
 
-class LagMeter:
-    """Records when this process, which also runs the relays, has stalled."""
-
-    INTERVAL = 0.05
-
-    def __init__(self) -> None:
-        self._stalls: list[tuple[float, float]] = []  # each from and until
-        threading.Thread(target=self._measure, daemon=True).start()
-
-    def _measure(self) -> None:
-        last = time.time()
-        while True:
-            time.sleep(self.INTERVAL)
-            due, last = last + self.INTERVAL, time.time()
-            if last - due > MAX_LAG:
-                self._stalls.append((due, last))
-
-    def lag_during(self, outcome: Outcome) -> float:
-        """Returns the longest stall above MAX_LAG, or 0 if there was none."""
-        lags = [
-            end - start
-            for start, end in self._stalls
-            if start < outcome.ended and end > outcome.began
-        ]
-        return max(lags, default=0)
-
-
 class Sweep:
     """Runs cells side by side, and prints those that fail."""
 
     def __init__(self, setup: Setup, rate: float, verbose: bool) -> None:
         self._setup, self._rate, self._verbose = setup, rate, verbose
-        self._meter = LagMeter()
         self._starting = threading.Lock()
 
     def run(self, cell: Cell) -> set[str]:
         """Returns the columns in which the cell is counted."""
         columns = {"cells"}
         outcome = self._attempt(cell)
-        if self._meter.lag_during(outcome):
+        if self._lag_during(outcome):
             self._report(cell, outcome, "void")
             columns.add("void")
             outcome = self._attempt(cell)
@@ -109,11 +78,15 @@ class Sweep:
             time.sleep(1 / self._rate)
         return run_cell(cell, self._setup)
 
+    def _lag_during(self, outcome: Outcome) -> float:
+        lags = self._setup.meter.lags(outcome.began, outcome.ended)
+        return max(lags, default=0)
+
     def _report(self, cell: Cell, outcome: Outcome, verdict: str) -> None:
         if not outcome.violations and not self._verbose:
             return
         heading = [f"{verdict:4}", str(cell), *sorted(outcome.notes)]
-        if lag := self._meter.lag_during(outcome):
+        if lag := self._lag_during(outcome):
             heading.append(f"(the checker stalled for {lag:.2f} s)")
         lines = [" ".join(heading), *outcome.violations, *outcome.details]
         if outcome.violations:
@@ -134,7 +107,7 @@ def set_up(cells: list[Cell]) -> Iterator[Setup]:
             kind: stack.enter_context(Deployment(kind, port))
             for kind in DEPLOYMENTS
         }
-        yield Setup(commands, env, deployments, port)
+        yield Setup(commands, env, deployments, port, LagMeter())
 
 
 def new_parser() -> argparse.ArgumentParser:

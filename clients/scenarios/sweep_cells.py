@@ -36,6 +36,10 @@ NETWORK_FAULTS = (
 SERVER_FAULTS = "pause", "restart"
 FAULTS = NETWORK_FAULTS + SERVER_FAULTS
 
+# One slow renewal succeeds, and then all data is held back, as in a stall.
+# Unlike the other faults, it can start only at a renewal.
+FADE = "fade"
+
 # The clients' pings, races, timeouts and patience, and their sums, in seconds.
 # FAILOVER.md describes them.
 TIMERS = 0.5, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 15, 16
@@ -74,7 +78,7 @@ def parse_cell(text: str) -> Cell:
         (cell.call, dict(CALLS)),
         (cell.wait, WAITS),
         (cell.moment, MOMENTS),
-        (cell.fault, FAULTS),
+        (cell.fault, (*FAULTS, FADE)),
         (cell.deployment, DEPLOYMENTS),
         (cell.scope, SCOPES),
     ):
@@ -92,6 +96,10 @@ FIXED = [parse_cell(text) for text in (
     # A short lock's loss must be reported during the renewal of a long lock.
     "threads,nested,endless,renewal,1,stall,6.25,3,single,all",
     "asyncio,nested,endless,renewal,1,stall,6.25,3,single,all",
+    # A lock must survive renewals that fail.
+    *(f"{c},hold,zero,renewal,1,reset,2.25,30,single,all" for c in CLIENTS),
+    # The TTL must count from a renewal's request, not from its response.
+    *(f"{c},hold,zero,renewal,2,fade,11,10,single,all" for c in CLIENTS),
 )]
 
 
@@ -112,6 +120,7 @@ def round_of(client: str, seed: int) -> list[Cell]:
     """Returns every combination of call, moment and fault in a random order.
     The other fields are drawn."""
     draw = random.Random(f"{client} {seed}")
+    outages = [*itertools.product(MOMENTS, FAULTS), ("renewal", FADE)]
     cells = [
         Cell(
             client,
@@ -125,8 +134,8 @@ def round_of(client: str, seed: int) -> list[Cell]:
             draw.choice(DEPLOYMENTS),
             draw.choice(SCOPES),
         )
-        for (call, waits), moment, fault
-        in itertools.product(CALLS, MOMENTS, FAULTS)
+        for call, waits in CALLS
+        for moment, fault in outages
     ]
     draw.shuffle(cells)
     return cells

@@ -23,6 +23,7 @@ class Owner:
 
     name: str
     is_job: bool
+    ttl: float  # in seconds; 0 if the call leaves it to the driver
     tokens: list[str] = field(default_factory=list)  # each as KEY@VERSION
     began: float = math.inf  # when its work started
     told: float = math.inf  # when the library interrupted the work
@@ -65,7 +66,9 @@ class Program(Driver):
         with self._changed:
             if client:
                 self.write("{} connect {} {}".format(name, *client))
-            owner = self.owners[name] = Owner(name, verb == "once")
+            options = dict(word.split("=") for word in words if "=" in word)
+            ttl = int(options.get("exp", 0)) / 1000
+            owner = self.owners[name] = Owner(name, verb == "once", ttl)
             self.write(" ".join([name, verb, *words]))
         return owner
 

@@ -10,12 +10,23 @@ import time
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from balancer import MESSAGE
-from sweep_cells import Cell
+from sweep_cells import FADE, SERVER_FAULTS, Cell
 from sweep_servers import free_port
 from tests.harness import Proxy, Server, close_after
 
 # With the fault "late", old connections recover this many seconds later.
 _LATE = 5
+
+# With the fault "fade", the slow response takes this share of the TTL, but at
+# most this many seconds. That is longer than a client's safety margin, and
+# shorter than its timeout for a renewal.
+_SLOW_SHARE, _SLOW_LIMIT = 0.15, 4
+
+# The rest of a slow response may follow its first bytes for this many seconds.
+_SLOW_REST = 0.1
+
+# A cluster may need this many seconds for an election after a server's fault.
+_ELECTION = 4
 
 # The first bytes of a call and of a response, but not of a WebSocket ping.
 _CALL = b"POST ", MESSAGE
@@ -30,6 +41,11 @@ class Outage:
         self.cell = cell
         self.started = threading.Event()
         self.start = self.end = math.inf
+        self._recovered = 0.0  # when the last relay and its server were back
+        self._slow_client: socket.socket | None = None
+        self._slow_time = 0.0
+        if cell.fault == FADE:
+            self._slow_time = min(_SLOW_SHARE * cell.ttl, _SLOW_LIMIT)
         self._mutex = threading.Lock()  # guards the start and the next two
         self._trigger = ""  # the event that starts the outage
         self._steps_left = cell.step
@@ -42,18 +58,21 @@ class Outage:
         with self._mutex:
             self._trigger = event
 
-    def notice(self, event: str, relay: "Relay") -> None:
-        """Is called before a relay passes on an event."""
+    def notice(
+        self, event: str, relay: "Relay", client: socket.socket
+    ) -> None:
+        """Is called before a relay passes on an event of a connection."""
         with self._mutex:
             if event != self._trigger:
                 return
             self._steps_left -= 1
             if self._steps_left == 0:
+                self._slow_client = client if self._slow_time else None
                 self._begin(relay)
 
     def _begin(self, in_use: "Relay") -> None:
         self.start = time.time()
-        self.end = self.start + self.cell.length
+        self.end = self.start + self._slow_time + self.cell.length
         for relay in self.relays if self.cell.scope == "all" else [in_use]:
             relay.fail()
             self._recoveries.append(self._pool.submit(self._recover, relay))
@@ -62,12 +81,36 @@ class Outage:
     def _recover(self, relay: "Relay") -> None:
         time.sleep(max(0, self.end - time.time()))
         relay.recover()
+        self._recovered = time.time()
 
-    def held_until(self, is_old: bool, is_response: bool) -> float:
+    @property
+    def duration(self) -> float:
+        """How long the clients may have been without the service, in seconds.
+        It is valid after `wait_until_over`."""
+        if not self.started.is_set():
+            return 0
+        duration = self._recovered - self.start
+        if self.cell.fault == "late":
+            duration += _LATE
+        is_cluster = self.cell.deployment == "cluster"
+        if is_cluster and self.cell.fault in SERVER_FAULTS:
+            duration += _ELECTION
+        return duration
+
+    def held_until(
+        self, client: socket.socket, is_old: bool, is_response: bool
+    ) -> float:
         """Returns the time until which a failed relay holds data back."""
         end = self.end
+        if client is self._slow_client:
+            arrival = self.start + self._slow_time
+            if is_response and time.time() < arrival + _SLOW_REST:
+                return arrival
+            if time.time() < arrival:
+                return 0
         old, new = {
             "stall": (end, end),
+            FADE: (end, end),
             "responses": (end, end) if is_response else (0, 0),
             "blackhole": (math.inf, end),
             "reset": (math.inf, 0),
@@ -152,7 +195,7 @@ class Relay(Proxy):
                 self._start(self._connect, client)
 
     def _connect(self, client: socket.socket) -> None:
-        self._outage.notice("connection", self)
+        self._outage.notice("connection", self, client)
         # The server would close a connection on which no request arrives.
         self._hold_back(client, is_response=False)
         try:
@@ -172,10 +215,10 @@ class Relay(Proxy):
             while data := source.recv(1 << 16):
                 if not is_response and data.startswith(_CALL):
                     self._calling.add(client)
-                    self._outage.notice("call", self)
+                    self._outage.notice("call", self, client)
                 elif client in self._calling and data.startswith(_RESPONSE):
                     self._calling.discard(client)
-                    self._outage.notice("response", self)
+                    self._outage.notice("response", self, client)
                 self._hold_back(client, is_response)
                 sink.sendall(data)
         self._hold_back(client, is_response)
@@ -184,7 +227,8 @@ class Relay(Proxy):
 
     def _hold_back(self, client: socket.socket, is_response: bool) -> None:
         if self._old is not None:
-            until = self._outage.held_until(client in self._old, is_response)
+            is_old = client in self._old
+            until = self._outage.held_until(client, is_old, is_response)
             delay = None if until == math.inf else until - time.time()
             self._closed.wait(delay)
 

@@ -15,6 +15,17 @@ _REPORT_DELAY = 0.25
 # The history's times are rounded.
 _ROUNDING = 0.01
 
+# With a shorter TTL, in seconds, a client's margins are so small that the
+# delays of a busy machine could use them up.
+_MIN_TTL = 10
+
+# A lock is sure to survive an outage of a third of its TTL. The rule demands
+# this share, and leaves the rest for delays.
+_SURVIVED_SHARE = 1 / 4
+
+# The clients report a loss this share of the TTL before the lock expires.
+_SAFETY_MARGIN = 1 / 10
+
 # The clients' cleanups end within 9 s, and may renew a lock to list it. A lock
 # that a client still keeps is renewed at least every 10 s.
 _CLEANUP_TIME = 9
@@ -37,6 +48,37 @@ def early_ends(owner: Owner, history: dict[str, PastHold]) -> Iterator[str]:
             yield (
                 f"{rule}: {owner.name} relied on its lock for {gap:.2f} s "
                 f"after the lock's end ({end})"
+            )
+
+
+def needless_losses(
+    owner: Owner, outage: float, stalled: float
+) -> Iterator[str]:
+    """A lock survives an outage well below a third of its TTL. The seconds for
+    which the machine has `stalled` count as a part of the outage."""
+    is_short = outage + stalled <= _SURVIVED_SHARE * owner.ttl
+    if owner.ttl >= _MIN_TTL and is_short and owner.told < owner.stopped:
+        yield (
+            f"dropped: {owner.name} lost a lock with a TTL of {owner.ttl:g} s "
+            f"in an outage of {outage:.2f} s"
+        )
+
+
+def short_margins(
+    owner: Owner, history: dict[str, PastHold], stalled: float
+) -> Iterator[str]:
+    """At least half of the safety margin is left when the program is told. The
+    client is excused for the seconds for which the machine has `stalled`."""
+    if owner.ttl < _MIN_TTL:
+        return
+    margin = _SAFETY_MARGIN * owner.ttl
+    for token in history.keys() & owner.tokens:
+        end, until = history[token]
+        left = until - owner.relied_until
+        if end == "expired" and left + stalled < margin / 2:
+            yield (
+                f"short margin: {owner.name} had {left:.2f} s of {margin:g} s "
+                "left to stop its work"
             )
 
 

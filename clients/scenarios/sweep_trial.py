@@ -11,6 +11,7 @@ from typing import IO, Any
 
 import sweep_rules
 from sweep_cells import SERVER_FAULTS, Cell
+from sweep_lag import LagMeter
 from sweep_owners import Owner, Program
 from sweep_relay import Outage
 from sweep_servers import RIVAL, Deployment, PastHold
@@ -45,6 +46,7 @@ class Setup:
     env: dict[str, str]  # of the drivers
     deployments: dict[str, Deployment]  # for the cells with network faults
     redis_port: int
+    meter: LagMeter
 
 
 @dataclass
@@ -209,8 +211,16 @@ class Trial:
         )
         self.history = self.deployment.history(self.key)
         violations += sweep_rules.overlaps(self.owners)
+        outage = self.outage.duration
         for owner in self.owners:
+            # Only a stall within the owner's last TTL can have harmed it.
+            end = owner.relied_until
+            stalled = sum(self.setup.meter.lags(end - owner.ttl, end))
             violations += sweep_rules.early_ends(owner, self.history)
+            violations += sweep_rules.needless_losses(owner, outage, stalled)
+            violations += sweep_rules.short_margins(
+                owner, self.history, stalled
+            )
             if self.cell.deployment != "redis":
                 violations += sweep_rules.unrecorded(owner, self.history)
         self.take_notes()
