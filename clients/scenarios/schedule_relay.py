@@ -15,8 +15,6 @@ from tests.harness import shut_down
 # `shortens` is false, it is therefore told to ask again after this many ms.
 NEXT = 100
 
-NO_ROUTE = {"error": "not_found", "message": "no such route"}
-
 
 class Relay:
     """Forwards connections to the first of `ports`. Each schedule's requests
@@ -24,7 +22,6 @@ class Relay:
 
     def __init__(self, ports: list[int]) -> None:
         self.ports = ports
-        self.is_old = False  # it responds like a server without the route
         self.is_down = False
         self.shortens = True
         self.asked: Counter[str] = Counter()  # by the schedule's uid
@@ -85,9 +82,7 @@ class Relay:
             node.request("GET", path, headers=headers)
             response = node.getresponse()
             status, body = response.status, json.load(response)
-        if self.is_old:
-            status, body = 404, NO_ROUTE
-        elif status == 200 and shortens:
+        if status == 200 and shortens:
             body["next"] = min(body["next"], NEXT)
         self.asked[uid] += 1
         text = json.dumps(body)

@@ -35,10 +35,8 @@ they end a job of `once`, but report nothing. The owner `run` is `holdfast run
     logged TEXT…    waits until a driver has logged the text
     timers real     lets the schedules sleep for as long as the server says
     requests N      checks that at most N requests have followed `timers real`
-    relay down [N]  starts an outage, except at the first N URLs
-    relay up        ends the outage, and the effect of `relay old`
-    relay old N     makes the first N of the driver's two URLs act like servers
-                    that have no schedules
+    relay down      starts an outage at both of the driver's URLs
+    relay up        ends the outage
     peer kill       kills the peer's process
 """
 
@@ -278,9 +276,9 @@ class ScheduleScenario(Scenario):
         count = self.asked().total() - self.requests_before
         assert count <= int(limit), f"there were {count} requests"
 
-    def do_relay(self, verb: str, count: str = "0") -> None:
-        for number, relay in enumerate(self.relays):
-            if verb != "down":
-                relay.is_down, relay.is_old = False, number < int(count)
-            elif number >= int(count):
+    def do_relay(self, verb: str) -> None:
+        for relay in self.relays:
+            if verb == "down":
                 relay.go_down()
+            else:
+                relay.is_down = False
