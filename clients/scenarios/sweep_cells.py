@@ -96,8 +96,9 @@ FIXED = [parse_cell(text) for text in (
     # A short lock's loss must be reported during the renewal of a long lock.
     "threads,nested,endless,renewal,1,stall,6.25,3,single,all",
     "asyncio,nested,endless,renewal,1,stall,6.25,3,single,all",
-    # A lock must survive renewals that fail.
-    *(f"{c},hold,zero,renewal,1,reset,2.25,30,single,all" for c in CLIENTS),
+    # A lock must survive a renewal that fails. Go retries within one renewal
+    # for a fifth of the TTL, so the outage has to be longer.
+    *(f"{c},hold,zero,renewal,1,reset,6.25,30,single,all" for c in CLIENTS),
     # The TTL must count from a renewal's request, not from its response.
     *(f"{c},hold,zero,renewal,2,fade,11,10,single,all" for c in CLIENTS),
 )]
