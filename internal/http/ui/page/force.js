@@ -7,7 +7,7 @@ import { announceRelease, describeHold, name, prepare, tell } from "./dialogs.js
 import { $, h, reconcile, say, sayParts } from "./dom.js";
 import { count, number } from "./format.js";
 import { kindOf, listIdentified } from "./markers.js";
-import { jobOf, matcher, spelled, visible } from "./names.js";
+import { jobOf, matcher, place, spelled, visible } from "./names.js";
 
 /**
  * A Choice is the state of the dialog. offered are the holds that it was opened for, and never
@@ -121,7 +121,7 @@ function describeNewer(newer, besideOthers) {
 function makeChoice({ uid }) {
   const box = h("input", { type: "checkbox" });
   box.addEventListener("change", () => select([uid], box.checked));
-  return h("li", {}, h("label", { className: "choice" }, box, name(uid)), "Held ", h("span"));
+  return h("li", {}, h("label", { className: "choice", title: visible(uid) }, box, name(place(uid))), "Held ", h("span"));
 }
 
 /**

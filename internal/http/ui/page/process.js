@@ -5,7 +5,7 @@ import { announceRelease, describeHold, name, prepare, tell } from "./dialogs.js
 import { $, h, say } from "./dom.js";
 import { count } from "./format.js";
 import { isDoneMarker } from "./markers.js";
-import { isOwner, spelled } from "./names.js";
+import { isOwner, spelled, visible } from "./names.js";
 
 const MOST = 1_000; // locks that the server sends at most
 const LOOKUPS = 20; // holds whose history is requested concurrently
@@ -86,7 +86,7 @@ async function look(asked) {
       for (const holder of holders.filter((one) => one.uid.startsWith(process) && !markers.has(one))) {
         const { uid, version } = holder;
         const outcome = h("span", { className: "facts" });
-        const hold = { key, uid, version, asOf, outcome, item: h("li", {}, name(key), ", held by ", name(uid), " ", ...describeHold(holder), outcome) };
+        const hold = { key, uid, version, asOf, outcome, item: h("li", { title: visible(uid) }, name(key), ", held ", ...describeHold(holder), outcome) };
         if (mayForce === false) hold.stays = ["you do not have permission to release it"];
         // Without this time, a server releases the holds of all owners, whether they were extended or not.
         else if (asOf === undefined) hold.stays = ["the leader runs an older version that cannot detect renewals"];
