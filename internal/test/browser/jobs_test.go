@@ -236,7 +236,7 @@ func TestJobsViewSaysWhatIsUnknown(t *testing.T) {
 		want   []string
 	}{
 		{http.StatusOK, `{"since":"2026-03-01T00:00:00Z","now":"2026-03-02T09:00:00Z","partial":true,"all_keys":false,"total":700,"failing":0,"jobs":[
-			{"name":"report","last":{"key":"report/1","outcome":"a new outcome","uid":"u","machine":"u","version":2,"until":"2026-03-02T07:00:00Z"}}]}`,
+			{"name":"report","health":"ok","last":{"key":"report/1","outcome":"a new outcome","uid":"u","machine":"u","version":2,"until":"2026-03-02T07:00:00Z"}}]}`,
 			[]string{"a new outcome", "2 h ago", "unknown", "none recorded", "Enter a prefix", "may be missing", "Redis backend", "permission to list"}},
 		{http.StatusNotFound, `{"error":"not_found","message":"path: there is nothing here"}`, []string{"This server cannot list jobs"}},
 		{http.StatusForbidden, `{"error":"forbidden","message":"no permission"}`, []string{"Cannot list jobs: no permission."}},

@@ -273,31 +273,6 @@ func TestManyWaitersAreDrawnInPart(t *testing.T) {
 	p.wantShown("force-facts", "301 requests waiting.")
 }
 
-// Behind a load balancer, the web UI of a newer server may send its requests to a server built from
-// commit 172d6fa.
-func TestServerThatDoesNotLimitWaiters(t *testing.T) {
-	t.Parallel()
-	needs.Long(t)
-	s := serve(t, func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Query().Has("waiters") {
-				refuse(w, http.StatusBadRequest, `{"error":"invalid","message":"unknown query parameter \"waiters\""}`)
-				return
-			}
-			next.ServeHTTP(w, r)
-		})
-	})
-	s.lock("holder", "", "k")
-	for i := range 8 {
-		s.enqueue(fmt.Sprint("w-", i), "", "k")
-	}
-	p := s.browse(desktop).waitLive()
-	p.wantHolder("k", "holder")
-	p.want(row("k")+`.querySelectorAll(".line li").length`, "6")
-	p.want(row("k")+`.querySelector(".waiters .more").textContent`, `"and 2 more"`)
-	p.wantShown("waits", "8 waiting")
-}
-
 // nasty are names and notes that have broken pages before.
 var nasty = []string{
 	`<script>ran("script")</script>`,

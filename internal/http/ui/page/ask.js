@@ -103,18 +103,8 @@ async function askOnce(method, path, query, { patience = 15_000 }) {
   return body;
 }
 
-/**
- * Lists locks, with at most query.waiters waiters each. A server of 172d6fa refuses this parameter. It is asked
- * without, and sends all waiters.
- */
-export async function list(query) {
-  try {
-    return await ask("GET", "locks", query);
-  } catch (error) {
-    if (!(error instanceof Refusal && error.status === 400 && error.message.includes('"waiters"'))) throw error;
-    return ask("GET", "locks", { ...query, waiters: undefined });
-  }
-}
+/** Lists locks, with at most query.waiters waiters each. */
+export const list = (query) => ask("GET", "locks", query);
 
 /** Returns how many requests wait for a lock. The list may have only the first of them. */
 export const queueLength = ({ waiters, queue_length }) => queue_length ?? waiters.length;

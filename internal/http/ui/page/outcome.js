@@ -23,8 +23,7 @@ export function parseNote(note = "") {
 }
 
 /**
- * Returns the result of a hold in the history. Older servers report no outcome, but still return
- * the note that holds it.
+ * Returns the result of a hold in the history, with the recorded outcome removed from its note.
  * @param {Result & { until?: string }} hold
  * @returns {Result}
  */

@@ -88,8 +88,8 @@ async function look(asked) {
         const outcome = h("span", { className: "facts" });
         const hold = { key, uid, version, asOf, outcome, item: h("li", { title: visible(uid) }, name(key), ", held ", ...describeHold(holder), outcome) };
         if (mayForce === false) hold.stays = ["you do not have permission to release it"];
-        // Without this time, a server releases the holds of all owners, whether they were extended or not.
-        else if (asOf === undefined) hold.stays = ["the leader runs an older version that cannot detect renewals"];
+        // A node that has just lost its leadership sends no time, and a release without one would ignore renewals.
+        else if (asOf === undefined) hold.stays = ["the leader is changing, so open this dialog again"];
         sayStays(hold, hold.stays ?? []);
         seen.push(hold);
       }

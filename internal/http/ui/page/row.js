@@ -100,7 +100,7 @@ export function updateRow(row, lock, filter) {
   say(row.querySelector(".queued"), queued > 0 ? number(queued) : "");
   sayNote(row, first?.note);
   row.querySelector(".release").disabled = !first;
-  row.querySelector(".release").hidden = lock.may_force === false; // 172d6fa does not send it
+  row.querySelector(".release").hidden = lock.may_force === false; // absent without access control
 
   const mode = row.querySelector(".mode");
   say(mode, modeOf(lock));
