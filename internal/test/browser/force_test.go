@@ -93,8 +93,9 @@ func TestSecondClickAfterAnUnknownOutcomeSparesTheNextOwner(t *testing.T) {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			switch {
 			case r.Method == http.MethodDelete:
-				isListBroken.Store(deletes.Add(1) == 1) // the second click comes before the dialog learns of the new owner
+				isListBroken.Store(true) // the second click comes before the dialog learns of the new owner
 				next.ServeHTTP(httptest.NewRecorder(), r)
+				isListBroken.Store(deletes.Add(1) == 1)
 				w.WriteHeader(http.StatusGatewayTimeout)
 			case r.URL.Path == "/locks" && isListBroken.Load():
 				w.WriteHeader(http.StatusGatewayTimeout)
@@ -112,7 +113,6 @@ func TestSecondClickAfterAnUnknownOutcomeSparesTheNextOwner(t *testing.T) {
 	p.confirm()
 	p.wantShown("force-wrong", "The lock may have been released")
 	p.confirm()
-	isListBroken.Store(false)
 	p.wantShown("force", "Now held by \u2068second")
 	p.want(releaseIsDisabled, "true")
 	s.wantHolders("k", "second")
