@@ -9,7 +9,7 @@ export class Service {
 
   /** Returns a failure if the server at an address belongs to another service than the servers at other addresses. */
   refuse(address: string, id: string | null | undefined): Failure | undefined {
-    if (!id) return undefined; // a server up to 6b439c89
+    if (!id) return undefined; // such as a proxy's own response, which proves nothing
     if (id !== this.#id) {
       const [known] = this.#addresses;
       if (known !== undefined && !this.#addresses.has(address)) {

@@ -111,17 +111,6 @@ suite("servers", { timeout: 120_000 }, () => {
     }
   });
 
-  test("a server that is too old for a call is named as the reason", async (t) => {
-    const headers = {};
-    const url = await serveHTTP(t, (_, response) => {
-      answer(response, 400, { error: "invalid", message: 'unknown query parameter "limit"' }, headers);
-    });
-    const refused = { code: "invalid", message: /^unknown query parameter "limit"; this server is older than the client/ };
-    await assert.rejects(new Holdfast(url).get("x", { limit: 2 }), refused);
-    headers["holdfast-service"] = "a"; // as later servers
-    await assert.rejects(new Holdfast(url).get("x", { limit: 2 }), { code: "invalid", message: 'unknown query parameter "limit"' });
-  });
-
   test("Retry-After is honoured", async (t) => {
     const times = [];
     const url = await serveHTTP(t, (_, response) => {

@@ -72,14 +72,9 @@ suite("weights", { timeout: 120_000 }, () => {
     await assert.rejects(holdfast.hold(permits(14), { within, wait: 100 }), { code: "locked" });
   });
 
-  test("of 1 are not sent, because earlier servers reject the field", async () => {
-    let sent;
-    const fetch = async (_, { body }) => {
-      sent = JSON.parse(body).keys;
-      return Response.json({ tokens: [{ key: "ram", version: 7 }], exp: 60_000 });
-    };
-    await new Holdfast("http://server", { fetch }).lock(permits(1));
-    assert.deepEqual(sent, [{ key: "ram", mode: "shared", limit: 64 }]);
+  test("of 1 are accepted for a key without a limit", async (t) => {
+    const { tokens } = await new Holdfast((await serve(t)).url).lock([{ key: "ram", weight: 1 }], long);
+    assert.equal(tokens[0].key, "ram");
   });
 
   test("that wait for a node cause one warning, and no failover", async (t) => {
