@@ -1,5 +1,4 @@
 import { elapsed, now, type Instant } from "./clock.js";
-import { HoldfastError } from "./error.js";
 
 /** The response to GET /schedule. Its durations are in ms. */
 export interface RunResponse {
@@ -103,12 +102,7 @@ export class RunTracker {
 
   async #resolve(signal: AbortSignal | undefined): Promise<Run> {
     const requested = now();
-    try {
-      const response = await this.#client.resolve(signal);
-      return { ...response, at: Date.parse(response.time), requested, received: now() };
-    } catch (cause) {
-      if (!(cause instanceof HoldfastError) || cause.code !== "not_found") throw cause;
-      throw new HoldfastError("not_found", "a schedule needs servers of version 1.8 or later: upgrade them", { cause });
-    }
+    const response = await this.#client.resolve(signal);
+    return { ...response, at: Date.parse(response.time), requested, received: now() };
   }
 }
