@@ -71,8 +71,8 @@ def sleep_in_thread(seconds: float) -> None:
     """Like time.sleep, for a short-lived thread of `start_thread`.
 
     After gevent's patch_all(thread=False), that thread is a native one, and
-    time.sleep would leak the descriptors of a new event loop in it. A mutex of
-    `_thread` is patched only if the threads are.
+    time.sleep would create an event loop in it, which needs descriptors. A
+    mutex of `_thread` is patched only if the threads are.
     """
     mutex = _thread.allocate_lock()
     mutex.acquire()
@@ -87,6 +87,43 @@ def start_callback_thread(callback: Callable[[], object]) -> None:
     )
 
 
+def run_thread(function: Callable[[], object]) -> None:
+    """Calls `function`, which does all the work of the current thread.
+
+    If gevent or eventlet has left threads unpatched, a socket or a sleep
+    creates a hub (an event loop) in a native thread. Its descriptors would
+    stay open after the thread has ended.
+    """
+    try:
+        function()
+    finally:
+        current = getattr(sys.modules.get("greenlet"), "getcurrent", None)
+        # A patched thread is a greenlet with a parent, and shares its hub.
+        if current and current().parent is None and not _exit_has_begun:
+            _stop_hubs()
+
+
+def _stop_hubs() -> None:
+    """Ends the greenlets of the current thread's hubs, so that the hubs can be
+    garbage collected.
+
+    gevent's Hub.destroy would break the sockets that outlive the thread, such
+    as one in the reserve or in a log handler: closing them would fail.
+    """
+    # Neither library has a public function that returns only an existing hub.
+    gevent = sys.modules.get("gevent.hub")
+    get_hub = getattr(gevent, "_get_hub", None)
+    destroyed = getattr(gevent, "HubDestroyed", None)
+    if gevent and get_hub and destroyed and (hub := get_hub()) is not None:
+        with contextlib.suppress(gevent.LoopExit):
+            hub.throw(destroyed(False))  # leaves the event loop
+        hub.throw()
+    local = getattr(sys.modules.get("eventlet.hubs"), "_threadlocal", None)
+    hub = getattr(local, "hub", None)
+    if hub is not None and hub.running:
+        hub.abort(wait=True)
+
+
 def _start(
     create_thread: Callable[[Callable[[], None]], object],
     function: Callable[[], object],
@@ -98,7 +135,7 @@ def _start(
 
     def run() -> None:
         _unstarted.pop(entry, None)
-        function()
+        run_thread(function)
 
     try:
         _unstarted[entry] = os.getpid()

@@ -6,6 +6,7 @@ addresses if the new ones are late.
 """
 
 import codecs
+import contextlib
 import copy
 import encodings.idna  # noqa: F401, since a signal may interrupt its import
 import math
@@ -55,8 +56,10 @@ def _resolver(server: Server) -> Callable[..., list[Any]]:
     resolver: Callable[..., list[Any]] = socket.getaddrinfo
     if monkey := sys.modules.get("gevent.monkey"):
         uses_dns = server.has_name and not server.address
-        if not (uses_dns and monkey.is_module_patched("threading")):
-            resolver = monkey.get_original("socket", "getaddrinfo")
+        # If another thread is still importing gevent, nothing is patched yet.
+        with contextlib.suppress(AttributeError):
+            if not (uses_dns and monkey.is_module_patched("threading")):
+                resolver = monkey.get_original("socket", "getaddrinfo")
     return resolver
 
 
