@@ -12,7 +12,7 @@ from pathlib import Path
 from holdfast_lock import AsyncClient, Client, Error, Unavailable, _wire
 
 from .gateway import Gateway, WebSocket, page
-from .harness import BINARY, TestCase, eventually, extend_soon
+from .harness import BINARY, Proxy, TestCase, eventually, extend_soon
 
 FOREIGN = "not from a lock service"
 TOKEN = "k8Zq3vXw+R7tLm2/Yp9Hd4Ns"
@@ -248,6 +248,18 @@ class CertificateTest(GatewayCase):
         pair = files / f"{name}.pem", files / f"{name}-key.pem"
         context.load_cert_chain(*pair)
         return context, files / "ca.pem"
+
+    def test_aborted_handshake_is_named(self):
+        proxy = Proxy(self.server.port)
+        self.addCleanup(proxy.close)
+        proxy.ignores = 1
+        with ThreadPoolExecutor(1) as pool:
+            url = proxy.url.replace("http:", "https:")
+            call = pool.submit(lock_in_task, url, patience=0)
+            eventually(lambda: proxy.connections)
+            proxy.connections[0].recv(1 << 16)
+            proxy.cut()
+        self.assertRegex(str(call.exception()), "answer: ConnectionReset")
 
     def test_waiting_call_survives_a_default_certificate(self):
         right, authority = self.certificate("gateway")
