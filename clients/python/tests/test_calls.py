@@ -6,7 +6,7 @@ import threading
 import unittest
 from unittest import mock
 
-from holdfast_lock import AsyncClient, Error, Locked, Lost, _clock
+from holdfast_lock import AsyncClient, Error, Locked, Lost, _clock, _flows
 
 from .harness import TestCase, extend_soon
 
@@ -27,6 +27,18 @@ class CallsTest(TestCase):
         self.assertGreater(self.locks.get("a").holders[0].exp, 500)
         with self.locks.hold("b") as held:
             self.assertEqual(self.locks.extend(held), held.tokens)
+
+    def test_default_renewal_restarts_the_ttl_and_lasts_at_least_10_s(self):
+        def in_task(grant):
+            return asyncio.run(AsyncClient(self.server.url).extend(grant))
+
+        for extend in self.locks.extend, in_task:
+            for exp, sent in (600, 600_000), (9, 10_000):
+                grant = self.locks.lock("report", exp=exp)
+                with mock.patch.object(_flows, "ask", wraps=_flows.ask) as ask:
+                    self.assertEqual(extend(grant), grant.tokens)
+                self.assertEqual(ask.call_args.args[3]["exp"], sent)
+                self.locks.unlock(grant)
 
     def test_list_get_and_check(self):
         names = [f"list/{n:04}" for n in range(1200)]
