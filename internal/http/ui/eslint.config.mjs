@@ -7,7 +7,7 @@ const js = createRequire(new URL("../../../clients/typescript/", import.meta.url
 
 const browser = [
   "AbortController", "AbortSignal", "ResizeObserver", "TextDecoderStream", "TextEncoder", "URLSearchParams", "addEventListener", "clearTimeout",
-  "document", "fetch", "getComputedStyle", "location", "matchMedia", "navigator", "performance", "scrollTo", "scrollY", "sessionStorage",
+  "document", "fetch", "getComputedStyle", "history", "location", "matchMedia", "navigator", "performance", "scrollTo", "scrollY", "sessionStorage",
   "setInterval", "setTimeout", "window",
 ];
 

@@ -21,6 +21,7 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/cdproto/security"
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
 	"holdfast/internal/test/needs"
 )
@@ -279,6 +280,21 @@ func (p *tab) waitLive() *tab {
 	p.want(`document.getElementById("state")?.dataset.state`, `"live"`) // not there while the page is loaded
 	p.want(`document.getElementById("state")?.dataset.events`, `"responded"`)
 	return p
+}
+
+// signIn enters an access token, and waits until the UI is live.
+func (p *tab) signIn(token string) *tab {
+	p.t.Helper()
+	p.want(`document.activeElement.id`, `"token-text"`)
+	p.js(`document.activeElement.value = ` + quote(token))
+	p.press(kb.Enter)
+	return p.waitLive()
+}
+
+// setHidden simulates a switch to another tab, or back. A headless browser never hides a tab.
+func (p *tab) setHidden(hidden bool) {
+	p.t.Helper()
+	p.js(fmt.Sprintf(`Object.defineProperty(document, "hidden", { value: %t, configurable: true }), document.dispatchEvent(new Event("visibilitychange"))`, hidden))
 }
 
 // press types keys in order.

@@ -180,7 +180,8 @@ func TestTabOnAnyNodeShowsTheProblemsOfAll(t *testing.T) {
 		p.wantText(codes, "node_unreachable")
 	}
 	viewer.wantShown("problems", "node_unreachable a node is unreachable")
-	tabs[2].wantShown("problems", "not_ready node n3: ", "2 of 3 nodes are needed")
+	tabs[2].wantShown("problems", "not_ready node n3: ")
+	tabs[2].wantShown("cluster", "2 of 3 nodes are needed")
 	tabs[2].wantShown("unchecked", "Node n1 did not respond to node n3", "Node n2 did not respond to node n3")
 	tabs[2].want(codes+`.includes("node_unreachable")`, "false")
 }

@@ -98,6 +98,8 @@ func TestPageOpenedWithoutAQuorumSaysNoLeader(t *testing.T) {
 	p.wantShown("banner", "No data has been loaded")
 	p.wantShown("state", "No leader")
 	p.wantShown("cluster", "No leader: 2 of 3 nodes are needed")
+	p.want(`getComputedStyle(document.getElementById("locks")).filter`, `"grayscale(1)"`)
+	p.want(`getComputedStyle(document.getElementById("cluster")).filter`, `"none"`)
 	s.down()
 	p.wantShown("state", "Stale")
 }

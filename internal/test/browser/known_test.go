@@ -64,7 +64,8 @@ func TestPageWithoutDataSaysSo(t *testing.T) {
 	s.lock("a", "", "k")
 	s.enqueue("b", "", "k")
 	p := s.browse(desktop)
-	p.wantText(`document.getElementById("banner").textContent`, "No data has been loaded: you have no right to list any key. Retrying.")
+	p.wantText(`document.getElementById("banner").textContent`, "No data has been loaded: you have no right to list any key.")
+	p.wantText(`document.getElementById("state").innerText`, "No permission")
 	p.want(`document.getElementById("waits").textContent`, `""`) // and not "No waiting requests"
 }
 

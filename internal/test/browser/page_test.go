@@ -587,9 +587,6 @@ func TestClusterIsShownIfThereIsOne(t *testing.T) {
 	leaderless := serve(t, answering(`{"cluster":"c","id":"<b>n1</b>","term":4,"applied":7,"nodes":[
 		{"id":"<b>n1</b>","api":"http://a","peer":"a:1","role":"follower","lag":0},{"id":"n2","peer":"b:1","role":"away","lag":0}]}`)).browse(desktop).waitLive()
 	leaderless.wantShown("cluster", "No leader", "Connected to <b>n1</b>", "unreachable", "b:1")
-	leaderless.server.down() // what is out of date turns grey, and not the state of the cluster
-	leaderless.want(`getComputedStyle(document.getElementById("locks")).filter`, `"grayscale(1)"`)
-	leaderless.want(`getComputedStyle(document.getElementById("cluster")).filter`, `"none"`)
 	leaderless.want(`document.querySelector(".node[data-role=away] .lag").textContent`, `""`)
 	explained := serve(t, answering(`{"cluster":"c","id":"n1","term":4,"applied":7,"problem":"2 of 3 nodes are needed, and these are unreachable: n2 since noon",
 		"nodes":[{"id":"n1","api":"http://a","peer":"a:1","role":"follower","lag":0}]}`)).browse(desktop).waitLive()

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"holdfast"
+	"holdfast/internal/access/auth"
 	"holdfast/internal/http/api"
 	"holdfast/internal/locks/problems"
 	"holdfast/internal/stores/memory"
@@ -40,6 +41,7 @@ type testServer struct {
 	down    func()
 	secure  bool                            // the server uses TLS, with a certificate that the browser cannot verify
 	state   *atomic.Pointer[problems.State] // holds nil while the server has no problems
+	keyring *auth.Keyring                   // nil if the server needs no access token
 }
 
 // refuse writes a canned response instead of the server's.
@@ -61,6 +63,36 @@ func serve(t testing.TB, wrap ...func(http.Handler) http.Handler) *testServer {
 	return s
 }
 
+// serveWithToken starts a server that requires an access token, and returns a token with the given
+// permissions.
+func serveWithToken(t testing.TB, grants ...auth.Grant) (*testServer, string) {
+	t.Helper()
+	token, hash := auth.NewToken()
+	file := new(auth.File)
+	if err := file.Add(auth.Entry{Name: "operator", SHA256: hash, Grants: grants}); err != nil {
+		t.Fatal(err)
+	}
+	s := serve(t)
+	s.down()
+	s.keyring = auth.NewKeyring(file)
+	s.up()
+	return s, token
+}
+
+// restart restarts the server with another store.
+func (s *testServer) restart(store *memory.Store) {
+	s.t.Helper()
+	s.down()
+	s.replaceStore(store)
+	s.up()
+}
+
+// replaceStore closes the store of a stopped server, and gives it another one.
+func (s *testServer) replaceStore(store *memory.Store) {
+	s.store.Close()
+	s.store = store
+}
+
 // up starts the server. After a restart, it listens on the same address.
 func (s *testServer) up() {
 	s.t.Helper()
@@ -71,12 +103,13 @@ func (s *testServer) up() {
 	if s.address == "" {
 		s.address = listener.Addr().String()
 	}
-	handler := api.New(s.store, api.Options{Count: s.store.Count, State: s.currentState, Version: releaseVersion(s.t), Logger: slog.New(slog.DiscardHandler)})
+	handler := api.New(s.store, api.Options{Keyring: s.keyring, Count: s.store.Count, State: s.currentState, Version: releaseVersion(s.t), Logger: slog.New(slog.DiscardHandler)})
 	server := &http.Server{Handler: s.wrap(handler), ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
 	go server.Serve(listener)
 	s.down = func() {
 		handler.Stop()
 		server.Close()
+		listener.Close() // Serve may not have started yet
 	}
 }
 
@@ -136,6 +169,30 @@ func (s *testServer) lockFor(exp time.Duration, uid, note string, keys ...string
 	}
 }
 
+// hold is like lock, but calls the store directly. It needs neither a token nor a running server.
+func (s *testServer) hold(uid string, keys ...string) (unlock func()) {
+	s.t.Helper()
+	return s.holdWithNote(uid, "", keys...)
+}
+
+func (s *testServer) holdWithNote(uid, note string, keys ...string) (unlock func()) {
+	s.t.Helper()
+	grant, err := s.store.Lock(s.t.Context(), holdfast.LockRequest{UID: uid, Keys: holdfast.Keys(keys...), Exp: time.Hour, Note: note})
+	if err != nil || len(grant.Tokens) != len(keys) {
+		s.t.Fatalf("lock %q: got %v, %v", keys, grant, err)
+	}
+	return s.unlocker(uid, grant.Tokens)
+}
+
+func (s *testServer) unlocker(uid string, tokens []holdfast.Token) (unlock func()) {
+	return func() {
+		s.t.Helper()
+		if _, err := s.store.Unlock(s.t.Context(), holdfast.UnlockRequest{UID: uid, Tokens: tokens}); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+}
+
 // enqueue sends a lock request for keys and waits until it is queued. It returns a function that
 // cancels the request.
 func (s *testServer) enqueue(uid, note string, keys ...string) (leave func()) {
@@ -143,17 +200,23 @@ func (s *testServer) enqueue(uid, note string, keys ...string) (leave func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	s.t.Cleanup(cancel)
 	go s.post(ctx, "/lock", fields{"uid": uid, "keys": keys, "exp": 600_000, "wait": 600_000, "note": note}, nil)
+	s.awaitWaiter(uid, keys[0])
+	return cancel
+}
+
+// awaitWaiter waits until uid is in the queue of key.
+func (s *testServer) awaitWaiter(uid, key string) {
+	s.t.Helper()
 	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		lock, err := s.store.Get(s.t.Context(), keys[0])
+		lock, err := s.store.Get(s.t.Context(), key)
 		if err != nil {
 			s.t.Fatal(err)
 		}
 		for _, waiter := range lock.Waiters {
 			if waiter.UID == uid {
-				return cancel
+				return
 			}
 		}
 	}
-	s.t.Fatalf("%s is not queued for %q", uid, keys[0])
-	return nil
+	s.t.Fatalf("%s is not queued for %q", uid, key)
 }

@@ -7,7 +7,8 @@ const all = [...list, "key", "at", "view"]; // view is "jobs", "history" or "";
 /** Returns all fields of the address; those that it does not have are "". */
 export function read() {
   const given = new URLSearchParams(location.hash.slice(1));
-  return Object.fromEntries(all.map((name) => [name, given.get(name) ?? ""]));
+  const fields = Object.fromEntries(all.map((name) => [name, given.get(name) ?? ""]));
+  return { ...fields, search: fields.search.trim() }; // pasted text often comes with spaces
 }
 
 /** Returns an address with these fields. Slashes stay readable, and a full stop at the end belongs to it when it is sent in a text. */

@@ -3,24 +3,39 @@
 import { ask } from "./ask.js";
 import { $, h, mark, reconcile, say } from "./dom.js";
 import { count, number } from "./format.js";
+import { withLocalTimes } from "./leader.js";
+import { PATIENCE, poll } from "./polling.js";
 
 const EVERY = 2_000; // ms
 const LARGE_LAG = 1_000; // log entries; a healthy follower is often a few entries behind
 
 /** Polls the state of the cluster. onHealth receives its problem as { level, text }, or undefined if there is none. */
-export async function start(onHealth) {
-  for (;;) {
-    if (!document.hidden) {
-      try {
-        const cluster = await ask("GET", "cluster", { optional: true });
-        if (!cluster.nodes) return;
-        draw(cluster);
-        onHealth(problemOf(cluster));
-      } catch (error) {
-        if (error.status === 403) return; // the token may not see the cluster
-      }
+export function start(onHealth) {
+  let last;
+  poll(EVERY, async () => {
+    try {
+      const cluster = await ask("GET", "cluster", { optional: true }, { patience: PATIENCE });
+      if (!cluster.nodes) return last !== undefined; // a response can break off, but a node stays a node
+      last = cluster;
+      draw(cluster);
+      onHealth(problemOf(cluster));
+    } catch (error) {
+      if (last) drawUnknown(last);
+      onHealth(undefined);
+      return error.status !== 403; // the token may not see the cluster
     }
-    await new Promise((resolve) => setTimeout(resolve, EVERY));
+  });
+}
+
+/** Turns the panel gray. Only the page's own node reports the state of the others. */
+function drawUnknown({ id }) {
+  mark($("cluster"), "stale", true);
+  say($("cluster-facts"), `No response from ${id}, which serves this page\nThe state of the cluster is unknown`);
+  for (const element of $("nodes").children) {
+    const [, role, lag] = element.children;
+    mark(element, "role", undefined);
+    say(role, "unknown");
+    say(lag, "");
   }
 }
 
@@ -34,7 +49,8 @@ function problemOf({ leader, nodes }) {
 
 function draw({ id, leader, term, applied, nodes, problem }) {
   $("cluster").hidden = false;
-  const led = leader ? `Leader: ${leader}` : problem ? `No leader: ${problem.replace(/^there is no leader: /, "")}` : "No leader";
+  mark($("cluster"), "stale", false);
+  const led = leader ? `Leader: ${leader}` : problem ? `No leader: ${withLocalTimes(problem.replace(/^there is no leader: /, ""))}` : "No leader";
   say($("cluster-facts"), `${led} · Connected to ${id}\nTerm ${number(term)} · Applied index ${number(applied)}`);
   reconcile($("nodes"), nodes, (node) => node.id, makeNode, (element, node) => {
     const [name, role, lag, api] = element.children;

@@ -5,23 +5,23 @@ import { ask } from "./ask.js";
 import { $, h, reconcile, say } from "./dom.js";
 import { count, duration, moment } from "./format.js";
 import { visible } from "./names.js";
+import { poll } from "./polling.js";
 
 const EVERY = 10_000; // ms
 const MOST = 5; // prefixes that are shown
 const ALL = 1_000; // prefixes that the server sends at most, ordered by the sum of their waits
 
-/** Shows the prefixes, and updates them as long as the server knows them. */
-export async function start() {
-  for (;;) {
-    if (!document.hidden && $("key").hidden && $("jobs").hidden) {
-      try {
-        draw(await ask("GET", "contention", { limit: ALL }));
-      } catch (error) {
-        if (error.status === 404 || error.status === 403) return; // a server up to 3fbb833, or no right to list
-      }
+/** Shows the prefixes, and keeps them up to date. */
+export function start() {
+  poll(EVERY, async () => {
+    if (!$("key").hidden || !$("jobs").hidden) return;
+    try {
+      draw(await ask("GET", "contention", { limit: ALL }));
+    } catch (error) {
+      if (error.status === 404) $("contention").hidden = true; // the server keeps no history, until it is restarted with one
+      return error.status !== 403;
     }
-    await new Promise((resolve) => setTimeout(resolve, EVERY));
-  }
+  });
 }
 
 function draw({ since, prefixes: all }) {

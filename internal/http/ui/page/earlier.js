@@ -5,13 +5,13 @@ import { ofKey } from "./address.js";
 import { ask, coalesced, list } from "./ask.js";
 import { $, h, reconcile, sayParts } from "./dom.js";
 import { endOf, moment } from "./format.js";
+import { afterScan } from "./history.js";
 import { visible } from "./names.js";
 
 const PAUSE = 600; // ms between a new list and the request for the history, so that there is none while the user types
 const AGAIN = 5_000; // ms between a release and the next request
 const ENTRIES = 1_000; // entries that the server sends at most
 const KEYS = 10; // keys that are shown
-const FOUND = 50; // locks that show whether a text is that of an owner or a note
 const BYTES = 512; // length of the longest key
 
 let filter = {}; // of the list
@@ -22,7 +22,16 @@ let awaited = false; // past is not yet that of the filter
 let timer = 0; // until the next request
 let remembers = true; // false if the server has no history
 
-const look = coalesced(load, (took) => 20 * took);
+const request = coalesced(load, (took) => 20 * took);
+
+/** Searches the history again, because it may have changed. */
+export const catchUp = coalesced(async () => {
+  remembers = true; // the server may have been restarted with a history
+  if (!timer) await load();
+}, (took) => Math.max(AGAIN, afterScan(took)));
+
+/** Says whether an event makes the shown last owner of a key out of date. */
+export const concerns = ({ type, key }) => type === "granted" && $("earlier-keys").children_?.has(key);
 
 /** Shows the earlier locks that match the filter of the list, which has these locks. */
 export function show(next, locks) {
@@ -45,7 +54,7 @@ export function wait() {
 
 function schedule(pause) {
   clearTimeout(timer);
-  timer = remembers && isFiltered() ? setTimeout(look, pause) : 0;
+  timer = remembers && isFiltered() ? setTimeout(request, pause) : 0;
 }
 
 const isFiltered = () => Boolean(filter.search || filter.prefix || filter.uid);
@@ -53,7 +62,7 @@ const isFiltered = () => Boolean(filter.search || filter.prefix || filter.uid);
 /** Says whether the filter finds all holds of a key, by its name. */
 const isNamed = ({ key }) => isFiltered() && !filter.uid && key.startsWith(filter.prefix) && key.toLowerCase().includes(filter.search.toLowerCase());
 
-/** Opens the page of the key with this name. A text that only filters the list opens no page, unless the server knows a key with this name. */
+/** Opens the page of the key with this name. If the server knows no such key, but the text matches others, the results stay. */
 export async function open(key) {
   const here = location.hash;
   if (isKey(key) && (await isLocked(key) || await isRemembered(key) || !await isFilter(key)) && location.hash === here) location.hash = ofKey(key);
@@ -101,19 +110,19 @@ const name = (text, className = "") => h("bdi", { className, translate: false },
 const isKey = (text) => text !== "" && !/\p{Cc}/u.test(text) && new TextEncoder().encode(text).length <= BYTES;
 
 async function isLocked(key) {
-  const { locks } = await list({ prefix: key, limit: 1, waiters: 1 }).catch(() => ({ locks: [] })); // the list of locks shows the error
-  return locks[0]?.key === key; // the key itself sorts first among those with this prefix
+  const { locks } = await list({ key, waiters: 1 }).catch(() => ({ locks: [] })); // the list of locks shows the error
+  return locks.length > 0;
 }
 
-/** Says whether a text is the beginning of keys, or is found in an owner or a note. */
+/** Says whether a text is the beginning of keys, or is found in a key, an owner or a note. */
 async function isFilter(text) {
   if (text.endsWith("/")) return true;
-  const query = { search: text, limit: FOUND };
+  const query = { search: text, limit: 1 };
   const found = await Promise.all([
     list({ ...query, waiters: 1 }).then(({ locks }) => locks),
-    ask("GET", "history", query).then(({ holds }) => holds, () => []), // a server may have no history
+    ask("GET", "history", query).then(({ holds, abandoned }) => [...holds, ...abandoned], () => []), // a server may have no history
   ]).catch(() => undefined); // the list of locks shows the error
-  return !found || found.flat().some(({ key }) => !key.toLowerCase().includes(text.toLowerCase()));
+  return !found || found.flat().length > 0;
 }
 
 async function isRemembered(key) {

@@ -1,7 +1,7 @@
 // The page of one key: its holders, its queue with the position of one owner, and its past.
 
 import * as address from "./address.js";
-import { ask, coalesced, queueLength } from "./ask.js";
+import { ask, coalesced, queueLength, words } from "./ask.js";
 import { $, h, mark, say, sayParts } from "./dom.js";
 import { count, moment, number } from "./format.js";
 import { isMarker, listIdentified } from "./markers.js";
@@ -22,6 +22,7 @@ let refuse = () => {};
 
 /** Fetches the key again. */
 export const refresh = coalesced(load, EVERY);
+export const look = () => refresh();
 
 /** Starts the page. onTrouble gets the error of each request, or nothing after a success; onForce gets the lock to release. */
 export function start({ onTrouble, onForce, onCopied }) {
@@ -57,16 +58,25 @@ export function show(next) {
     return past.show(at);
   }
   if (other) {
-    lock = undefined;
+    clear();
     most = FIRST;
     $("key-name").replaceChildren(...spelled(at.key));
-    $("key-state").hidden = true;
     $("key-name").focus({ preventScroll: true });
-    scrollTo(0, 0);
   }
   if (!typing && $("key-uid").value !== at.uid) $("key-uid").value = at.uid;
   refresh(true);
   past.show(at);
+}
+
+/** Removes everything that describes a key. reason says why its state is unknown. */
+function clear(reason = "") {
+  [lock, done] = [];
+  const nothing = { key: at.key, holders: [], waiters: [] };
+  showHoldersWithVersions($("key-holders"), nothing);
+  showWaiters($("key-line"), nothing, "");
+  for (const id of ["key-mode", "key-free", "key-queued", "key-place", "key-rest"]) say($(id), "");
+  for (const id of ["key-state", "key-own", "key-nobody", "key-all"]) $(id).hidden = true;
+  say($("key-unknown"), reason);
 }
 
 /** Says whether an event may change what is shown. */
@@ -87,13 +97,16 @@ async function load() {
     draw();
     refuse();
   } catch (error) {
-    refuse(error);
+    if (asked !== at) return refresh(true);
+    const isPermanent = error.status === 400 || error.status === 403;
+    if (isPermanent) clear(`Cannot show this key: ${words(error)}.`);
+    refuse(isPermanent ? undefined : error);
   }
 }
 
-/** Returns the state of a key. A path cannot name every key, since browsers resolve "." and ".." there. */
+/** Returns the state of a key. Unlike a request for a prefix, this one fails if the token may not list the key. */
 async function one(key, query) {
-  const { locks } = await listIdentified({ ...query, prefix: key, limit: 1 }); // the key itself sorts first among those with this prefix
+  const { locks } = await listIdentified({ ...query, key });
   return locks.find((lock) => lock.key === key) ?? { key, holders: [], waiters: [] };
 }
 
@@ -137,6 +150,7 @@ function draw() {
   $("key-all").hidden = rest <= 0 || most === ALL;
   say($("key-all"), queued > ALL ? `Show the first ${number(ALL)}` : `Show all ${number(queued)}`);
   say($("key-rest"), rest > 0 && most === ALL ? `and ${number(rest)} more` : "");
+  say($("key-unknown"), "");
   $("key-state").hidden = false;
 }
 

@@ -2,9 +2,10 @@
 // many of them.
 
 import { ofKey } from "./address.js";
-import { ask } from "./ask.js";
+import { coalesced } from "./ask.js";
 import { $, h, reconcile } from "./dom.js";
 import { timeOfDay, weightOf } from "./format.js";
+import { afterScan, readNewest, whole } from "./history.js";
 import { keyName, owner, visible } from "./names.js";
 import { parseNote, resultOf } from "./outcome.js";
 
@@ -14,6 +15,8 @@ const MOST_ORDINARY = 10; // how many of them may be grants and releases, so tha
 const EVERY = 400; // ms between two updates of the list
 let latest = [];
 let drawing = false;
+let outdated = new Set(); // the entries that the history is to replace; undefined while the list is current
+let isFollowing = true; // false if the token may not follow events
 
 const isOrdinary = ({ type }) => ["granted", "released", "skipped"].includes(type);
 
@@ -53,15 +56,42 @@ function lastEventOf(hold) {
   return ["failed", "skipped", "dismissed"].includes(outcome) ? outcome : ends[hold.end] ?? hold.end;
 }
 
-/** Begins with what happened before the page was opened, if the server remembers it. */
-export async function start() {
-  const { holds, abandoned } = await ask("GET", "history", { limit: MOST }).catch(() => ({ holds: [], abandoned: [] }));
+/** Says whether events arrive. Without them, the list comes from the history. */
+export const follows = (yes) => (isFollowing = yes);
+
+/** Says that events were missed, such as those before the page was opened. The history fills the gap. */
+export function outdate() {
+  outdated = new Set(latest);
+  refresh(true);
+}
+
+/** Reads the history again, unless events keep the list current. */
+export function look() {
+  if (outdated || !isFollowing) refresh();
+}
+
+const refresh = coalesced(load, (took) => afterScan(took));
+
+async function load() {
+  if (!isFollowing) outdated = new Set(latest);
+  const replaced = outdated;
+  if (!replaced) return;
+  try {
+    fill(whole(await readNewest({}, MOST)), replaced);
+  } catch (error) {
+    if (error.status !== 403 && error.status !== 404) return; // the list of locks shows the error
+  }
+  if (outdated === replaced) outdated = undefined;
+}
+
+function fill({ holds, abandoned }, replaced) {
   const past = [
     ...holds.map((hold) => ({ ...hold, type: lastEventOf(hold), time: hold.until ?? hold.from })),
     ...abandoned.map(({ until, ...wait }) => ({ ...wait, type: "cancelled", time: until })),
-  ].map((event) => ({ ...event, id: `${event.time} ${event.key} ${event.uid}`, when: new Date(event.time) })).sort((a, b) => b.when - a.when);
-  const first = Math.min(...latest.map(({ when }) => when ?? 0)); // what came in the meantime
-  latest = [...latest, ...past.filter(({ when }) => when < first)].slice(0, MOST);
+  ].map((event) => ({ ...event, isPast: true, id: `${event.time} ${event.key} ${event.uid} ${event.type}`, when: new Date(event.time) })).sort((a, b) => b.when - a.when);
+  const arrived = latest.filter((event) => !replaced.has(event) && !event.isPast); // in the meantime
+  const first = Math.min(...arrived.filter(({ type }) => type !== "gap").map(({ when }) => when ?? 0));
+  latest = [...arrived, ...past.filter(({ when }) => when < first)].slice(0, MOST);
   draw();
 }
 

@@ -5,13 +5,14 @@
 // a throttled scan finds the overdue owners.
 
 import * as address from "./address.js";
-import { coalesced, hasToken, list } from "./ask.js";
+import { coalesced, hasToken, list, words } from "./ask.js";
 import { $, h, reconcile, say } from "./dom.js";
 import * as earlier from "./earlier.js";
 import { compare, number } from "./format.js";
 import { isGroup, isOwner, jobOf, visible } from "./names.js";
 import { hasOverdueOwner, problemsFirst } from "./order.js";
 import { pageByKey, sortedPage } from "./paging.js";
+import * as place from "./place.js";
 import { offer } from "./process.js";
 import { MOST, makeRow, renewRow, updateRow } from "./row.js";
 import { SteadyOrder } from "./steady.js";
@@ -58,10 +59,18 @@ export const refresh = coalesced(load, (took) => (filter.search || isGroup(filte
 const findContended = coalesced(loadContended, 1_000);
 const findOverdue = coalesced(loadOverdue, afterScan);
 
+export const look = () => refresh();
+
+/** Fetches the whole list without the usual pauses. */
+export function reload() {
+  for (const fetchPart of [refresh, findContended, findOverdue]) fetchPart(true);
+}
+
 /** Starts the list. onTrouble gets the error of each request, or nothing after a success; onForce gets the lock to release. */
 export function start({ onTrouble, onForce }) {
   [refuse, force] = [onTrouble, onForce];
   $("filter").addEventListener("input", () => {
+    $("search").setCustomValidity("");
     earlier.wait();
     clearTimeout(typing);
     typing = setTimeout(apply, 200);
@@ -69,7 +78,7 @@ export function start({ onTrouble, onForce }) {
   $("filter").addEventListener("submit", (event) => {
     event.preventDefault();
     if (typing) apply();
-    if (allowed && document.activeElement === $("search")) earlier.open($("search").value);
+    if (allowed && document.activeElement === $("search")) earlier.open($("search").value.trim());
   });
   $("back").addEventListener("click", () => turn(before.slice(0, -1)));
   $("next").addEventListener("click", () => turn([...before, page.next]));
@@ -79,17 +88,22 @@ export function start({ onTrouble, onForce }) {
 function apply() {
   clearTimeout(typing);
   typing = 0;
-  location.hash = address.to({ ...filter, search: $("search").value, sort: $("sort").value, waited: $("waited").checked && "true", done: $("done").checked && "true" });
+  location.hash = address.to({ ...filter, search: $("search").value.trim(), sort: $("sort").value, waited: $("waited").checked && "true", done: $("done").checked && "true" });
 }
 
 /** Applies the filter in the fields of an address. */
 export function show({ search, prefix, uid, sort, waited, done }) {
   const next = { search, prefix, uid, sort, waited: waited === "true" ? waited : "", done: done === "true" ? done : "" };
-  if (JSON.stringify(next) === JSON.stringify(filter)) return refresh(); // back from a key to the same page
+  const { pages } = place.read();
+  if (JSON.stringify(next) === JSON.stringify(filter)) { // back from a key to the same list
+    if (pages && JSON.stringify(pages) !== JSON.stringify(before)) return turn(pages);
+    place.store({ pages: before });
+    return refresh();
+  }
   filter = next;
   if (!typing) fillFields(); // otherwise the fields are newer than the address
   drawOnly();
-  turn([""]);
+  turn(pages ?? [""]);
 }
 
 /** Discards input that is not in the address yet. Applying it later would take the user back to the list. */
@@ -102,7 +116,7 @@ export function leave() {
 
 /** Sets the filter fields to the current filter. */
 function fillFields() {
-  if ($("search").value !== filter.search) $("search").value = filter.search;
+  if ($("search").value.trim() !== filter.search) $("search").value = filter.search;
   $("sort").value = filter.sort;
   if ($("sort").selectedIndex < 0) $("sort").value = "";
   $("waited").checked = filter.waited !== "";
@@ -113,12 +127,13 @@ function fillFields() {
 function drawOnly() {
   const parts = [["prefix", "Key prefix"], ["uid", "Owner"]].filter(([name]) => filter[name]);
   $("only").hidden = parts.length === 0;
-  $("only").replaceChildren(...parts.map(([name, words]) => h("a", { href: address.to({ ...filter, [name]: "" }), title: "Remove this filter" },
-    `${words} `, h("bdi", { className: "key", translate: false }, visible(filter[name])), h("span", { className: "remove", ariaHidden: "true" }, " ×"))));
+  $("only").replaceChildren(...parts.map(([name, label]) => h("a", { href: address.to({ ...filter, [name]: "" }), title: "Remove this filter" },
+    `${label} `, h("bdi", { className: "key", translate: false }, visible(filter[name])), h("span", { className: "remove", ariaHidden: "true" }, " ×"))));
 }
 
 function turn(pages) {
   before = pages;
+  if ($("key").hidden && $("jobs").hidden) place.store({ pages });
   refresh(true);
 }
 
@@ -133,6 +148,7 @@ async function load() {
     const showedProblems = showsProblems();
     page = { ...got, pages };
     allowed = true;
+    $("search").setCustomValidity("");
     if (isNew) steady.reset();
     if (isNew || !showsProblems()) [contended, overdue] = [[], []];
     if (showsProblems()) {
@@ -142,9 +158,19 @@ async function load() {
     draw();
     refuse();
   } catch (error) {
+    if (pages !== before) return refresh(true);
     allowed = error.status !== 403;
-    refuse(error);
+    if (error.status === 400) drawInvalid(error);
+    refuse(error.status === 400 ? undefined : error);
   }
+}
+
+/** Shows why the server rejects the filter, instead of the results of the previous one. */
+function drawInvalid(error) {
+  page = { locks: [], markers: [], invalid: `Invalid filter: ${words(error)}.` };
+  steady.reset();
+  draw();
+  if (error.message.startsWith("search") && !typing) $("search").setCustomValidity(page.invalid);
 }
 
 /** Fetches the first locks that match the filter and query, or returns undefined if they are not needed or the request fails. */
@@ -193,11 +219,11 @@ export function concerns(event) {
 
 function draw() {
   const focused = $("rows").contains(document.activeElement) && document.activeElement.closest("tr");
-  const place = focused && [...$("rows").children].indexOf(focused);
+  const index = focused && [...$("rows").children].indexOf(focused);
   const locks = steady.arrange(filter.sort ? page.locks : problemsFirst([...page.locks, ...laterProblems()]));
   const handlers = { onForce: force, onExpand: () => refresh(true) };
   reconcile($("rows"), locks, (lock) => lock.key, (lock) => makeRow(lock, handlers), (row, lock) => updateRow(row, lock, filter));
-  if (focused && !$("rows").contains(document.activeElement)) focusRow(place);
+  if (focused && !$("rows").contains(document.activeElement)) focusRow(index);
   drawEmpty();
   const held = [...page.locks, ...page.markers];
   offer(filter.uid, held);
@@ -213,8 +239,8 @@ function draw() {
 }
 
 /** Moves the focus to the row that has taken the place of a removed one, or else to the list. */
-function focusRow(place) {
-  const row = $("rows").children[place] ?? $("rows").lastElementChild;
+function focusRow(index) {
+  const row = $("rows").children[index] ?? $("rows").lastElementChild;
   (row?.querySelector("a") ?? $("locks")).focus({ preventScroll: true });
 }
 
@@ -243,6 +269,7 @@ function drawEmpty() {
   const empty = $("empty");
   empty.hidden = page.locks.length > 0;
   if (empty.hidden) return empty.replaceChildren();
+  if (page.invalid) return empty.replaceChildren(h("p", { className: "wrong", role: "alert" }, page.invalid));
   if (page.markers.length > 0) {
     const text = page.isCut ? "The first locks in this order are all done markers. " : "There are only done markers on this page. ";
     return empty.replaceChildren(text, h("a", { href: address.to({ ...filter, done: "true" }) }, "Show them"));

@@ -7,16 +7,20 @@ import * as cluster from "./cluster.js";
 import * as contention from "./contention.js";
 import * as dialogs from "./dialogs.js";
 import { $, mark, say } from "./dom.js";
+import * as earlier from "./earlier.js";
 import * as force from "./force.js";
 import { timeOfDay } from "./format.js";
 import * as header from "./header.js";
 import * as jobs from "./jobs.js";
 import * as key from "./key.js";
 import * as latest from "./latest.js";
+import { saysNoLeader, withLocalTimes, withoutReason } from "./leader.js";
 import { freeze } from "./lives.js";
 import * as locks from "./locks.js";
 import { visible } from "./names.js";
 import * as past from "./past.js";
+import * as place from "./place.js";
+import { pollNow } from "./polling.js";
 import * as problems from "./problems.js";
 import * as process from "./process.js";
 import { follow } from "./stream.js";
@@ -28,10 +32,22 @@ const SOONER = 1_000; // the same, after a failed request
 const GRACE = 1_000; // ms of errors before the page is shown as stale
 const MISSED = 1_000; // ms after a reconnection in which missed events arrive
 
+/**
+ * The parts of each view. A part's look is called every few seconds. Data that is too expensive for
+ * that is fetched by catchUp, which is called whenever events may have been missed.
+ * @type {Record<string, { look?: () => void, catchUp?: () => void }[]>}
+ */
+const views = { list: [locks, totals, waits, latest, earlier], key: [key, past], past: [past], jobs: [] };
+
+/** @type {Map<object, Error | undefined>} */
+const failures = new Map(); // for each part, why its last request failed
+/** @type {Record<string, number | undefined>} */
+const fresh = {}; // for each view, when its data last arrived; a lost connection is noticed much later
+
 let lost; // why the stream is not connected
 let watching = true; // false if the token may not follow events; the list is still fetched every few seconds
-let refused; // why the last request for the list failed
-let fresh; // when the list last arrived; a lost connection is noticed much later
+let silent; // why the server did not respond to the last request for its problems
+let hasLoaded = false;
 let again = 0; // a timer, after a failed request
 let missed = 0; // a timer, while missed events arrive
 let stale = 0; // a timer during GRACE, then true
@@ -54,8 +70,11 @@ const isDetail = () => view() === "key" || view() === "past";
 /** Shows the view that the address names. */
 function route() {
   const previous = view();
+  const previousKey = shown.key;
   if (previous === "list") scrolled = scrollY;
   shown = address.read();
+  const isOther = view() !== previous || shown.key !== previousKey;
+  if (isOther && isDetail()) fresh[view()] = undefined;
   $("key").hidden = !isDetail();
   $("jobs").hidden = view() !== "jobs";
   mark(document.querySelector("main"), "view", view());
@@ -63,18 +82,16 @@ function route() {
   header.show(view());
   key.show({ ...shown, view: view() === "past" ? "history" : "", at: isDetail() ? shown.at : "" });
   jobs.show(view() === "jobs", shown.prefix);
-  if (view() !== "list") {
+  if (view() === "list") {
+    list = location.hash || "#";
+    $("key-back").href = list;
+    locks.show(shown);
+    if (previous !== "list") resume();
+  } else {
     locks.leave();
-    if (view() !== previous) scrollTo(0, 0);
-    return;
   }
-  list = location.hash || "#";
-  $("key-back").href = list;
-  locks.show(shown);
-  if (previous === "list") return;
-  totals.refresh();
-  waits.look();
-  scrollTo(0, scrolled);
+  place.restoreScroll(!isOther ? undefined : view() === "list" ? scrolled : 0);
+  if (hasLoaded || stale) judge();
 }
 
 /** Moves the focus to the search when the user presses /, except in a text field. */
@@ -92,21 +109,55 @@ function search(event) {
   field.select();
 }
 
-function refresh() {
+/** Refreshes every part of the current view. missedEvents says that its data may have changed without notice. */
+function refresh(missedEvents = !watching) {
   if (document.hidden) return;
   force.look();
   jobs.refresh();
-  if (view() === "key") return key.refresh();
-  if (view() === "past") return past.poll();
-  if (view() === "jobs") return;
-  locks.refresh();
-  totals.refresh();
-  waits.look();
+  for (const part of views[view()]) {
+    if (missedEvents) part.catchUp?.();
+    part.look?.();
+  }
+}
+
+/** Refreshes the whole page after a time in which it was not updated. */
+function resume() {
+  if (document.hidden) return;
+  pollNow();
+  refresh(true);
+}
+
+/** Returns the handlers of a part. onTrouble receives the error of each request, or nothing after a success. */
+function handlersOf(part) {
+  return {
+    onForce: force.open,
+    onTrouble(error) {
+      if (!error && silent) pollNow();
+      failures.set(part, error);
+      if (!error && reporting().includes(part)) fresh[view()] = Date.now();
+      hasLoaded ||= !error;
+      judge();
+      if (error) again ||= setTimeout(retry, SOONER);
+    },
+  };
+}
+
+/** Returns the parts whose failures make the current view stale. */
+const reporting = () => (view() === "jobs" ? [jobs] : views[view()]);
+
+function retry() {
+  again = 0;
+  refresh(false);
 }
 
 /** Shows whether the page is up to date. */
 function judge() {
-  const trouble = (watching ? lost : undefined) ?? refused;
+  const refused = reporting().map((part) => failures.get(part)).find(Boolean);
+  const trouble = silent ?? (watching ? lost : undefined) ?? refused;
+  const isExplained = health?.level === "down"; // by the Cluster panel
+  const isLeaderless = isExplained || (trouble !== undefined && saysNoLeader(trouble.message));
+  mark(document.querySelector("main"), "leaderless", isExplained);
+  problems.omitReason(isLeaderless);
   if (!trouble) {
     clearTimeout(stale);
     if (stale === true) freeze(false);
@@ -124,9 +175,10 @@ function judge() {
     say($("state-text"), "Reconnecting");
   } else if (stale === true) {
     const out = trouble instanceof LoggedOut;
-    const isLeaderless = health?.level === "down" && refused?.status === 503; // the server itself still responds
-    const what = fresh ? `This data is from ${timeOfDay(fresh)} and may be out of date` : "No data has been loaded";
-    show("stale", isLeaderless ? health.text : "Stale", `${what}: ${words(trouble)}.${out ? "" : " Retrying."}`, out);
+    const what = fresh[view()] ? `This data is from ${timeOfDay(fresh[view()])} and may be out of date` : "No data has been loaded";
+    const why = isExplained ? withoutReason(words(trouble)) : withLocalTimes(words(trouble));
+    const isForbidden = trouble.status === 403;
+    show("stale", isForbidden ? "No permission" : isLeaderless ? "No leader" : "Stale", `${what}: ${why}.${out || isForbidden ? "" : " Retrying."}`, out);
   }
 }
 
@@ -148,18 +200,27 @@ function caughtUp() {
 const on = {
   live(resumed) {
     mark($("state"), "events", "responded");
-    if (lost) header.refresh();
+    latest.follows(true);
+    if (!resumed) latest.outdate();
+    if (lost) {
+      header.refresh();
+      resume();
+    } else {
+      refresh();
+    }
     lost = undefined;
     watching = true;
     judge();
-    refresh();
     totals.known(!resumed);
     clearTimeout(missed);
     missed = resumed ? setTimeout(caughtUp, MISSED) : 0;
   },
   forbidden() {
     mark($("state"), "events", "responded");
+    const isNew = watching;
     watching = false;
+    latest.follows(false);
+    if (isNew) refresh();
   },
   lost(error) {
     lost = error;
@@ -168,6 +229,7 @@ const on = {
   },
   events(events) {
     totals.add(events);
+    if (missed && events.some(({ type }) => type === "gap")) latest.outdate();
     latest.add(events, missed ? undefined : new Date());
     if (document.hidden) return;
     if (events.some(force.concerns)) force.look();
@@ -180,6 +242,7 @@ const on = {
     }
     // filter, not some: concerns applies extensions to the page. Missed events are out of date, so the list is fetched instead.
     if (missed || events.filter(locks.concerns).length > 0) locks.refresh();
+    if (events.some(earlier.concerns)) earlier.catchUp();
     if (events.some(waits.concerns)) waits.refresh();
   },
 };
@@ -193,20 +256,12 @@ totals.start();
 totals.onCount(waits.counted);
 totals.onCount(locks.counted);
 waits.start();
-const parts = {
-  onForce: force.open,
-  onTrouble(error) {
-    refused = error;
-    if (!error) fresh = Date.now();
-    judge();
-    clearTimeout(again);
-    if (error) again = setTimeout(refresh, SOONER);
-  },
-};
-locks.start(parts);
-jobs.start(parts);
-past.startAll(parts, (at) => (location.hash = address.to({ ...address.read(), sort: "", waited: "", at })));
-key.start({ ...parts, onCopied: dialogs.tell });
+place.start();
+locks.start(handlersOf(locks));
+jobs.start(handlersOf(jobs));
+past.startAll(handlersOf(past), (at) => (location.hash = address.to({ ...address.read(), sort: "", waited: "", at })));
+key.start({ ...handlersOf(key), onCopied: dialogs.tell });
+dialogs.onReleased(() => (view() === "list" ? locks.reload() : refresh())); // a search would pause first
 addEventListener("hashchange", () => {
   dialogs.close();
   route();
@@ -217,17 +272,21 @@ document.querySelector(".skip").addEventListener("click", (event) => {
   $({ list: "locks", jobs: "jobs" }[view()] ?? "key-name").focus();
 });
 route();
-setInterval(refresh, LOOK);
-document.addEventListener("visibilitychange", refresh);
+setInterval(() => refresh(), LOOK);
+document.addEventListener("visibilitychange", resume);
 header.refresh();
 cluster.start((problem) => {
   health = problem;
-  if (fresh || stale) judge();
+  if (hasLoaded || stale) judge();
 });
-problems.start((summary) => {
-  serverHealth = summary;
-  if (fresh || stale) judge();
+problems.start((summary, error) => {
+  const isBack = silent && !error;
+  [serverHealth, silent] = [summary, error];
+  if (isBack) {
+    header.refresh();
+    refresh(true);
+  }
+  if (hasLoaded || stale || error) judge();
 });
 contention.start();
-latest.start();
 follow(on);

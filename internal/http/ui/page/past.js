@@ -3,38 +3,71 @@
 import { absence, command, entries, othersMayKnow, verdict } from "./answer.js";
 import { ask, coalesced, words } from "./ask.js";
 import { to } from "./address.js";
-import { $, h, mark, say, sayParts } from "./dom.js";
+import { $, h, mark, reconcile, say, sayParts } from "./dom.js";
 import { entryRow } from "./entries.js";
 import { duration, endOf, moment, weightOf, zone } from "./format.js";
+import { PART, afterScan, readNewest, readOwners, select, whole } from "./history.js";
 import { jobOf, owner, ownerFilter, spelled, visible } from "./names.js";
 import { resultOf } from "./outcome.js";
+import * as place from "./place.js";
 import { addressed, minuteOf, spanOf, typed } from "./when.js";
 
 const EVERY = 1_000; // ms between two requests
-const PART = 50; // entries that "Show more" adds
+const PER_SCAN = 5_000; // ms of pause for each request of a refresh of all keys, if it takes several
 const ALL = 1_000; // entries that the server sends at most
+const TIMES = "Enter a time such as 02:10, 2026-12-20 02:10, or 90m for 90 minutes ago";
 const LONGEST = 3_600_000; // ms until the next request for a time that is not over
 
 let of = {}; // { key, at, time, filter, isShown }: key is "" for all keys with the filter; time is that of the address, { from, until } in ms, or undefined
 let most = PART;
 let over = 0; // a timer, until the time that the user asks for is over
 let report = () => {};
-let known = true; // false if the server has no memory
+let reading; // what has been read for the current address
+let ofAllKeys; // { id, reading } of the History view, for the user's return from a key
+let similarKey; // the promise of a suggestion for an unknown key
+let isPointedAt = false;
+let isSkipped = false; // a refresh was left out during a pause
+let hasFailed = false;
 
 /** Fetches the past again. */
-export const refresh = coalesced(load, EVERY);
+export const refresh = coalesced(load, (took) => Math.max(EVERY, !of.key && reading?.requests > 1 && !hasFailed ? afterScan(took, PER_SCAN * reading.requests) : 0));
 
-/** Refreshes the history of all keys, unless that would move the entries while the user points at them or tabs through them. */
-export function poll() {
-  if (!$("past").matches(":hover, :focus-within")) refresh();
+/** Reports whether the user points at the table of all keys or tabs through it. Its rows must not move then. */
+const isInUse = () => !of.key && $("past-rows").children.length > 0 && (isPointedAt || $("past").querySelector(":focus-visible") !== null);
+
+/** Fetches the past again, unless updates are paused. */
+export function look() {
+  isSkipped = isInUse() && !hasFailed;
+  if (!isSkipped && (!reading?.isBehind || hasFailed)) refresh();
+}
+
+function drawPause() {
+  const isBehind = reading?.isBehind === true;
+  $("past-paused").hidden = !isBehind && !isInUse();
+  $("past-newest").hidden = !isBehind;
+  if (isSkipped && !isInUse()) look();
+}
+
+function showRows(rows) {
+  most = rows;
+  place.store({ rows });
+  refresh(true);
 }
 
 /** Starts this part. choose gets the time that the user has entered, or "". */
 export function start(choose) {
-  $("past-more").addEventListener("click", () => {
-    most += PART;
-    refresh();
+  $("past-more").addEventListener("click", () => showRows(most + PART));
+  $("past-newest").addEventListener("click", () => {
+    showRows(PART);
+    scrollTo(0, 0);
   });
+  for (const type of ["pointerenter", "pointerleave"]) {
+    $("past").addEventListener(type, ({ pointerType }) => {
+      isPointedAt = type === "pointerenter" && pointerType !== "touch";
+      drawPause();
+    });
+  }
+  for (const type of ["focusin", "focusout"]) $("past").addEventListener(type, () => setTimeout(drawPause)); // after the focus has moved
   $("past-when").addEventListener("submit", (event) => event.preventDefault());
   onTime("past-at", choose);
   $("past-now").addEventListener("click", () => choose(""));
@@ -44,7 +77,7 @@ export function start(choose) {
   });
 }
 
-/** Starts the history of all keys. choose receives the time entered beside the list; onTrouble is called after each successful request. */
+/** Starts the history of all keys. choose receives the time entered beside the list; onTrouble gets the error of each request, or nothing after a success. */
 export function startAll({ onTrouble }, choose) {
   report = onTrouble;
   $("all-when").addEventListener("submit", (event) => event.preventDefault());
@@ -59,7 +92,7 @@ function onTime(id, choose) {
   $(id).addEventListener("change", () => {
     const text = $(id).value;
     const entered = addressed(text);
-    $(id).setCustomValidity(text && !entered ? "Enter a time such as 02:10, 2026-12-20 02:10, or 90m for 90 minutes ago" : "");
+    $(id).setCustomValidity(text && !entered ? TIMES : "");
     showAnswer();
     if ($(id).reportValidity()) choose(entered ?? "");
   });
@@ -76,44 +109,66 @@ export function show({ key, at, search, prefix, uid, view }) {
   const changed = Object.keys(next.filter).filter((name) => next.filter[name] !== of.filter?.[name]);
   for (const name of changed) $("past-filter").elements[name].value = next.filter[name]; // the user may be typing in the others
   $("past-filter").hidden = key !== "";
-  if (next.key !== of.key || next.at !== of.at || changed.length > 0) {
-    most = PART;
-    $("past-list").replaceChildren();
-    $("past-rows").replaceChildren();
-    $("key-last").replaceChildren();
-    say($("past-facts"), "");
-    $("past-answer").hidden = true;
+  next.id = JSON.stringify([next.isShown, key, at, next.filter]);
+  const { rows } = place.read();
+  if (next.id !== of.id) {
+    most = rows ?? PART;
+    reading = ofAllKeys?.id === next.id ? ofAllKeys.reading : undefined;
+    similarKey = undefined;
+    drawNothing("");
   }
   of = next;
   if (!next.isShown) return;
-  $("past-at").value = next.time ? typed(at) : "";
+  if (most !== (rows ?? PART)) place.store({ rows: most });
+  $("past-at").value = next.time ? typed(at) : at;
   $("past-at").setCustomValidity("");
-  $("past-now").hidden = next.time === undefined;
+  $("past-now").hidden = !at;
   refresh(true);
+}
+
+/** Removes all entries, and says why there are none. */
+function drawNothing(reason) {
+  for (const id of ["past-list", "past-rows"]) reconcile($(id), []);
+  for (const id of ["key-last", "past-answer"]) say($(id), "");
+  for (const id of ["past-answer", "past-more", "past-paused"]) $(id).hidden = true;
+  say($("past-facts"), reason);
 }
 
 async function load() {
   const asked = of;
-  if (!asked.isShown || !known) return;
+  const rows = most;
+  if (!asked.isShown) return;
+  if (asked.at && !asked.time) {
+    say($("past-answer"), `The time in this link is not valid. ${TIMES}.`);
+    showAnswer();
+    return report();
+  }
   const during = asked.time && { from: new Date(asked.time.from).toISOString(), until: new Date(asked.time.until).toISOString() };
+  const query = { key: asked.key, ...asked.filter, ...during };
+  const asksOwners = Boolean(asked.key && during);
   const here = Date.now(); // servers up to ab2d4f92 do not tell their time
   try {
-    const answer = await ask("GET", "history", { key: asked.key, ...asked.filter, limit: Math.min(most, ALL), ...during });
+    const read = await (asksOwners ? readOwners(query, rows) : readNewest(query, rows, rows > PART ? reading : undefined));
+    const answer = asksOwners ? whole(read) : select(read, rows);
     const isUnknown = await lacksKey(asked, answer);
-    const other = isUnknown && await similar(asked.key);
+    // The suggestion takes a scan of the history, so it is not repeated.
+    const other = isUnknown && asked === of && await (similarKey ??= similar(asked.key).catch(() => undefined));
     if (asked !== of) return refresh(true);
+    [reading, hasFailed] = [read, false];
+    if (!of.key) ofAllKeys = { id: of.id, reading };
     const now = answer.now ? Date.parse(answer.now) : here;
-    draw(answer, now);
-    if (!of.key) report();
+    draw(answer, now, asksOwners ? rows : Infinity);
     sayParts($("key-last"), ...isUnknown ? [unknown(answer.since, now, other)] : of.time || !of.key ? [] : trouble(answer));
+    report();
   } catch (error) {
-    if (error.status !== 404) {
-      if (asked === of && !of.key) say($("past-facts"), `Cannot load the history: ${words(error)}.`); // that of a key has its state, which shows the error
-      return;
-    }
-    known = false;
-    $("past-when").hidden = true;
-    say($("past-facts"), "This server keeps no history.");
+    if (asked !== of) return refresh(true);
+    const isPermanent = [400, 403, 404].includes(error.status);
+    const reason = error.status === 404 ? "This server keeps no history." : `Cannot load the history: ${words(error)}.`;
+    if (error.status === 404) $("past-when").hidden = true;
+    if (isPermanent) reading = undefined;
+    if (!reading) drawNothing(isPermanent ? reason : ""); // the banner shows the other errors
+    hasFailed = !isPermanent;
+    report(isPermanent ? undefined : error);
   }
 }
 
@@ -133,13 +188,23 @@ async function lacksKey({ key, time }, answer) {
   return !time || isEmpty(await ask("GET", "history", { key, limit: 1 }));
 }
 
-function draw(answer, now) {
+function draw(answer, now, rows) {
   const until = of.time?.until;
-  const list = entries(answer, until).map((item) => (of.key ? h("li", {}, ...write[item.kind](item.of)) : entryRow(item, of.at, period)));
-  const parent = $(of.key ? "past-list" : "past-rows");
-  // What has not changed stays, so that it can be selected.
-  if (list.map((item) => item.textContent).join("\n") !== [...parent.children].map((item) => item.textContent).join("\n")) parent.replaceChildren(...list);
-  $("past-more").hidden = !answer.next || most >= ALL;
+  const all = entries(answer, until);
+  const list = all.slice(0, rows);
+  // What has not changed stays, so that it can be selected and keeps its place on the screen. Times show their day once it is over.
+  const today = new Date().toDateString();
+  const seen = new Map();
+  const keyed = list.map((item) => {
+    const text = JSON.stringify([today, item.kind, item.of]);
+    seen.set(text, (seen.get(text) ?? 0) + 1); // one owner can wait twice
+    return { ...item, id: `${seen.get(text)} ${text}` };
+  });
+  reconcile($(of.key ? "past-list" : "past-rows"), keyed, ({ id }) => id, (item) => (of.key ? h("li", {}, ...write[item.kind](item.of)) : entryRow(item, of.at, period)));
+  const hasMore = Boolean(answer.next) || all.length > rows;
+  $("past-more").hidden = !hasMore;
+  $("past-when").hidden = false;
+  drawPause();
   clearTimeout(over);
   if (until >= now) over = setTimeout(refresh, Math.min(until + 1 - now, LONGEST));
   const explain = of.key ? verdict : absence;
@@ -147,12 +212,12 @@ function draw(answer, now) {
   const time = { ...of.time, now };
   const said = explained ? [sentence(visible(explain(answer, time, moment)))] : [];
   if (explained && othersMayKnow(answer, time)) said.push(" ", askOthers());
-  if (until === undefined && !of.key && list.length === 0) said.push("No matching entries.");
+  if (until === undefined && !of.key && list.length === 0) said.push(Object.values(of.filter).some(Boolean) ? "No matching entries." : "No locks have been recorded yet.");
   sayParts($("past-answer"), ...said);
   showAnswer();
   const { since, deadlocks_since: later } = answer;
   const deadlocks = Date.parse(later) > Date.parse(since) ? `${zone(later) === zone(since) ? "" : ` (${zone(since)})`}, and for deadlocks since ${moment(later)}` : "";
-  say($("past-facts"), `Complete since ${moment(since)}${deadlocks} (${zone(deadlocks ? later : since)})${answer.partial ? ", except for changes made through other servers" : ""}${answer.all_keys === false ? ", for the keys that you have permission to list" : ""}.`);
+  say($("past-facts"), `Complete since ${moment(since)}${deadlocks} (${zone(deadlocks ? later : since)})${answer.partial ? ", except for changes made through other servers" : ""}${answer.all_keys === false ? ", for the keys that you have permission to list" : ""}.${hasMore ? " Not all entries are shown yet." : ""}`);
 }
 
 /** Returns an entry for a key that no program has asked for. other is a similar key, or undefined. */

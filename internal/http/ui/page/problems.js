@@ -1,8 +1,10 @@
 // The banner that lists the current problems of the server, or of all nodes of its cluster.
 
 import { ask } from "./ask.js";
-import { $, h, reconcile, say } from "./dom.js";
+import { $, h, mark, reconcile, say } from "./dom.js";
 import { count } from "./format.js";
+import { withLocalTimes, withoutReason } from "./leader.js";
+import { PATIENCE, poll } from "./polling.js";
 
 const EVERY = 5_000; // ms
 
@@ -10,49 +12,60 @@ const EVERY = 5_000; // ms
 /** @typedef {{ node?: string, problems: Problem[], unchecked?: { node?: string, reason: string }[] }} Cluster */
 /** @typedef {{ problems: Problem[], cluster?: Cluster, shared_backend?: boolean }} Report */
 
+/** @type {Report} */
+let report = { problems: [] };
+let omitsReason = false;
+
 /**
- * Polls the problems, and shows them above every view.
- * @param {(health: { level: string, text: string } | undefined) => void} onHealth Receives the status for the header, if there is a problem.
- * @returns {Promise<never>}
+ * Polls the problems, and shows them above every view. Every view and every access token sends this
+ * request, so it also shows whether the server responds.
+ * @param {(health?: { level: string, text: string }, error?: Error) => void} onHealth Receives the status for the header, if there is a
+ *   problem, and the error if the server did not respond.
  */
-export async function start(onHealth) {
-  for (;;) {
-    const report = document.hidden ? undefined : await read();
-    if (report) {
-      const { problems } = report.cluster ?? report;
-      draw(problems, Boolean(report.cluster));
-      drawUnchecked(report);
-      onHealth(problems.length > 0 ? { level: "degraded", text: count(problems.length, "problem") } : undefined);
-    }
-    await new Promise((resolve) => setTimeout(resolve, EVERY));
-  }
+export function start(onHealth) {
+  poll(EVERY, async () => {
+    const error = await read();
+    const { problems } = report.cluster ?? report;
+    mark($("problems"), "stale", error !== undefined);
+    draw();
+    drawUnchecked(report);
+    onHealth(problems.length > 0 ? { level: "degraded", text: count(problems.length, "problem") } : undefined, error);
+  });
 }
 
 /**
- * Returns the server's report, or undefined if the request has failed. The previous list then stays, like all other data.
- * @returns {Promise<Report | undefined>}
+ * Updates the report, or returns the error if the server did not respond. The previous list then stays, like all other data.
+ * @returns {Promise<Error | undefined>}
  */
 async function read() {
   try {
-    const report = await ask("GET", "problems");
-    return report.problems ? report : undefined;
+    const received = await ask("GET", "problems", {}, { patience: PATIENCE });
+    if (received.problems) report = received;
   } catch (error) {
-    return error.status === 404 ? { problems: [] } : undefined; // servers up to 1.5 lack the route
+    if (error.status === 404) report = { problems: [] }; // servers up to 1.5 lack the route
+    if (!error.status || error.status >= 500) return error;
   }
 }
 
 /**
- * @param {Problem[]} problems
- * @param {boolean} clustered Whether the problems are those of all nodes.
+ * Sets whether another part of the page says why there is no leader.
+ * @param {boolean} yes
  */
-function draw(problems, clustered) {
+export function omitReason(yes) {
+  if (omitsReason === yes) return;
+  omitsReason = yes;
+  draw();
+}
+
+function draw() {
+  const { problems } = report.cluster ?? report;
   $("problems").hidden = problems.length === 0;
   const numbered = problems.map((problem, i) => ({ ...problem, i })); // several problems can have one code
   reconcile($("problem-list"), numbered, ({ i }) => i, makeItem, (item, { code, message, nodes = [] }) => {
     const [codeElement, nodesElement, messageElement] = item.children;
     say(codeElement, code);
-    say(nodesElement, clustered ? nodesPrefix(code, nodes) : "");
-    say(messageElement, message);
+    say(nodesElement, report.cluster ? nodesPrefix(code, nodes) : "");
+    say(messageElement, withLocalTimes(omitsReason ? withoutReason(message) : message));
   });
 }
 

@@ -24,7 +24,7 @@ let following = false;
 let tally = {}; // events of this second, by type
 
 /** Fetches the counts again, and passes them to all functions given to onCount, and whether the user may see them. */
-export const refresh = coalesced(load, 900);
+export const look = coalesced(load, 900);
 const told = [];
 export const onCount = (tell) => told.push(tell);
 
@@ -72,14 +72,15 @@ export function start() {
 }
 
 function second(passed) {
+  const isShown = !document.hidden && $("key").hidden && $("jobs").hidden;
   for (const tile of tiles) {
-    const now = tile.type ? (tally[tile.type] ?? 0) / passed : document.hidden ? undefined : count?.[tile.of];
+    const now = tile.type ? (tally[tile.type] ?? 0) / passed : isShown ? count?.[tile.of] : undefined;
     for (let i = 0; i < passed; i++) tile.past.push(following ? now : undefined);
     tile.past.splice(0, tile.past.length - SECONDS);
     draw(tile);
   }
   tally = {};
-  if (following && !document.hidden) refresh();
+  if (following && isShown) look();
 }
 
 function drawCount(tile) {

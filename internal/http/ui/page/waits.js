@@ -42,7 +42,7 @@ export function counted({ waiters } = {}) {
 
 /** Fetches the waiters again if there may be any: the time that they have waited grows without an event. */
 export function look() {
-  if (!known || trees.length > 0) refresh();
+  if (!known || trees.length > 0 || total !== 0) refresh();
 }
 
 export function start() {
