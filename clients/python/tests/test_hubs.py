@@ -74,6 +74,9 @@ turn()  # the program exits while its threads are ending
 class HubTest(TestCase):
     def assert_no_leak(self, early="", late=""):
         program = PROGRAM % {"early": early, "late": late}
+        self.assert_prints(program, "False\nFalse\n")
+
+    def assert_prints(self, program, output):
         result = subprocess.run(
             [sys.executable, "-W", "ignore", "-c", program],
             cwd=SOURCE,
@@ -85,7 +88,7 @@ class HubTest(TestCase):
         # Eventlet may warn of a mutex from Python's own startup.
         errors = re.sub(r".* were not greened.*\n", "", result.stderr)
         self.assertEqual(errors, "", errors)
-        self.assertEqual(result.stdout, "False\nFalse\n")
+        self.assertEqual(result.stdout, output)
         self.assertEqual(result.returncode, 0)
 
     @needs("gevent")
@@ -99,6 +102,22 @@ class HubTest(TestCase):
     @needs("gevent")
     def test_patched_threads_keep_the_hub_of_gevent(self):
         self.assert_no_leak(early=GEVENT % True)
+
+    @needs("gevent")
+    def test_native_threads_can_share_a_client_under_gevent(self):
+        program = GEVENT % False + """
+import threading
+from holdfast_lock import Client
+locks = Client()
+locks.lock("shared", exp=0.5)
+locks.close()
+thread = threading.Thread(target=locks.check, args=["shared"])
+thread.start()
+thread.join()
+with locks.hold("shared"):
+    print("locked")
+"""
+        self.assert_prints(program, "locked\n")
 
     @needs("eventlet")
     def test_native_threads_leak_no_files_under_eventlet(self):
