@@ -34,7 +34,7 @@ _SUCCESSES: dict[str, Any] = {
     "GET locks/": _LOCK,
     "DELETE locks": {"released": [_TOKEN | _LINK]},
     "GET history": {"holds": list, "abandoned": list, "deadlocks": list},
-    "GET schedule": {"superseded_by": [str], "time": str, "running": str},
+    "GET schedule": {"superseded_by": [str], "time": str, "zone": str},
 }
 
 # The shapes of the errors that have more than a code and a message.

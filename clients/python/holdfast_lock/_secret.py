@@ -14,4 +14,4 @@ class SecretText(str):
         return f"<{len(self)} characters>"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return str, (str(self),)  # for workers with an older client
+        return str, (str(self),)  # a client up to 1.9 lacks this class

@@ -62,7 +62,6 @@ class ScheduleTimesTest(TestCase):
 
     def test_time_keeps_its_offset_if_the_zone_is_unusable(self):
         for name, edit in {
-            "older server": lambda reply: reply.pop("zone"),
             "unknown": lambda reply: reply.update(zone="Mars/Olympus"),
             "other rules": lambda reply: reply.update(zone="Asia/Kolkata"),
         }.items():
