@@ -1,9 +1,11 @@
 package stream_test
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -400,4 +402,42 @@ func TestUpgradeIsBoundOnlyIfItAsksForThat(t *testing.T) {
 	})
 	s.Post("/check", `{"keys":"a"}`).WantBody(`{"locked":false}`)
 	s.Post("/check", `{"keys":"b"}`).WantBody(`{"locked":true}`)
+}
+
+// Revoking an upgrade restarts the TTL of the shared hold, which must not count as a renewal.
+func TestBoundHoldIsReleasedAfterItsUpgradeIsRevoked(t *testing.T) {
+	options := api.Options{BindGrace: 5 * time.Second, GracePeriod: 5 * time.Second}
+	inMemory(t, options, func(t *testing.T, store storeapi.Store, m *apitest.MemoryServer) {
+		shared := []holdfast.Ask{{Key: "config", Mode: holdfast.Shared}}
+		reader, err := store.Lock(t.Context(), holdfast.LockRequest{UID: "reader", Keys: shared, Exp: time.Hour})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := m.Dial()
+		go io.WriteString(c, strings.Replace(apitest.Upgrade, "\r\n", "\r\nHoldfast-Keep-Place: true\r\n", 1))
+		responses := bufio.NewReader(c)
+		if _, err := http.ReadResponse(responses, nil); err != nil {
+			t.Fatal(err)
+		}
+		go io.Copy(io.Discard, responses)
+		for _, message := range []string{
+			`{"id":1,"op":"lock","uid":"writer","keys":"config","mode":"shared","exp":3600000,"bind":true}`,
+			`{"id":2,"op":"lock","uid":"writer","keys":"config","exp":3600000,"wait":60000}`,
+		} {
+			io.WriteString(c, string([]byte{0x81, 0x80 | byte(len(message)), 0, 0, 0, 0})+message)
+			time.Sleep(time.Second)
+		}
+		c.Close()
+		time.Sleep(time.Second)
+		if lock, err := store.Get(t.Context(), "config"); err != nil || len(lock.Holders) != 2 || len(lock.Waiters) != 1 {
+			t.Fatalf("after the disconnect: got %+v, %v, want two holders and one waiter", lock, err)
+		}
+		if _, err := store.Unlock(t.Context(), holdfast.UnlockRequest{UID: "reader", Tokens: reader.Tokens}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if lock, err := store.Get(t.Context(), "config"); err != nil || len(lock.Holders) != 0 {
+			t.Errorf("got the holders %+v, %v, want none", lock.Holders, err)
+		}
+	})
 }

@@ -15,6 +15,7 @@ func (s *Stream) revokeUndelivered(received uint64) {
 	s.mu.Unlock()
 	for _, grant := range grants {
 		s.server.options.RevokeUndelivered(grant)
+		s.server.options.Calls.MayHaveRenewed(&s.bound)
 	}
 }
 
