@@ -98,7 +98,7 @@ func TestRejectionOfAGatewayNamesItsCauseButNotTheAccessToken(t *testing.T) {
 }
 
 func TestForeignTokensRenewNothing(t *testing.T) {
-	for _, body := range []string{`{"tokens":[{}]}`, `{"tokens":[{"key":"x","version":8}]}`, `{"tokens":[{"key":"y","version":7}]}`} {
+	for _, body := range []string{`{"tokens":[]}`, `{"tokens":[{}]}`, `{"tokens":[{"key":"x","version":8}]}`, `{"tokens":[{"key":"y","version":7}]}`} {
 		withScript(t, "a", []line{isGranted, {status: 200, body: body}}, func(t *testing.T, c *client.Client, _ *script) {
 			held, err := c.Hold(t.Context(), holdfast.Keys("x"), client.Exp(9*time.Second))
 			if err != nil {

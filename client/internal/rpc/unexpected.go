@@ -36,9 +36,13 @@ func (c *Call) decode(body []byte) bool {
 		})
 	case wire.OpExtend:
 		c.Extension, err = wire.ReadExtension(body)
-		return err == nil && !slices.ContainsFunc(c.Extension.Tokens, func(token holdfast.Token) bool {
+		isForeign := func(token holdfast.Token) bool {
 			return token.Version == 0 || c.Extend.Tokens != nil && !slices.Contains(c.Extend.Tokens, token)
-		})
+		}
+		isOmitted := func(token holdfast.Token) bool {
+			return !slices.Contains(c.Extension.Tokens, token) && !slices.Contains(c.Extension.Lost, token)
+		}
+		return err == nil && !slices.ContainsFunc(c.Extension.Tokens, isForeign) && !slices.ContainsFunc(c.Extend.Tokens, isOmitted)
 	}
 	return true
 }
