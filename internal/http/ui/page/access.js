@@ -5,7 +5,7 @@ import { $, say } from "./dom.js";
 
 const consequences = {
   list: "The access token lacks the “list” permission, so no locks can be shown.",
-  watch: "The access token lacks the “watch” permission, so the page refreshes only every five seconds.",
+  watch: "The access token lacks the “watch” permission, so changes appear after several seconds.",
   force: "Locks without a Release button need the “force” permission, which the access token lacks.",
 };
 
