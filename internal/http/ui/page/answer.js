@@ -14,7 +14,7 @@ export function entries({ holds, waiting = [], abandoned, deadlocks }, until) {
     ...deadlocks.map((of) => ({ kind: "deadlock", of, time: of.time })),
   ];
   const held = holds.map((of) => ({ kind: "held", of, time: of.from }));
-  if (until === undefined) return sorted([...held, ...others]).reverse();
+  if (until === undefined) return sorted([...held.toReversed(), ...others]).reverse(); // the server's order decides within a millisecond
   const isLater = ({ time }) => Date.parse(time) > until;
   const granted = held.filter(isLater).map(({ of }) => ({ kind: "granted", of, time: new Date(Date.parse(of.from) - of.waited).toISOString() }));
   return [...sorted(held.filter((entry) => !isLater(entry))), ...sorted([...others, ...granted])];

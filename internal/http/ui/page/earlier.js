@@ -31,7 +31,7 @@ export const catchUp = coalesced(async () => {
 }, (took) => Math.max(AGAIN, afterScan(took)));
 
 /** Says whether an event makes the shown last owner of a key out of date. */
-export const concerns = ({ type, key }) => type === "granted" && $("earlier-keys").children_?.has(key);
+export const concerns = ({ type, key }) => ["released", "expired", "forced"].includes(type) && $("earlier-keys").children_?.has(key);
 
 /** Shows the earlier locks that match the filter of the list, which has these locks. */
 export function show(next, locks) {

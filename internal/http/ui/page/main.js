@@ -223,6 +223,7 @@ const on = {
     if (isNew) refresh();
   },
   lost(error) {
+    if (!lost && watching) pollNow();
     lost = error;
     totals.known(false);
     judge();
