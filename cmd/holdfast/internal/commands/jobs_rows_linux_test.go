@@ -60,3 +60,13 @@ func TestJobRowNamesTheRunThatNeedsAttention(t *testing.T) {
 		}
 	}
 }
+
+func TestHungRunGetsNoHintAboutPlainLocks(t *testing.T) {
+	for _, hung := range []*holdfast.JobRun{nil, {Key: "import/1", Outcome: holdfast.JobRunning}} {
+		job := holdfast.Job{Health: holdfast.HealthLate, Last: holdfast.JobRun{Key: "import/2", Outcome: holdfast.JobSucceeded}, OldestRunning: hung}
+		got := stderrOf(t, func() error { explainUncountedRuns([]holdfast.Job{job}); return nil })
+		if want := hung == nil; strings.Contains(got, "--done") != want {
+			t.Errorf("with the running run %v: got %q, want a hint: %t", hung, got, want)
+		}
+	}
+}
