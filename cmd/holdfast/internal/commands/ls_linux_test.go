@@ -115,12 +115,11 @@ func TestForcePrintsTheWholeUID(t *testing.T) {
 	}
 }
 
-func TestSuggestedCommandKeepsTheKeyAsText(t *testing.T) {
-	for key, want := range map[string]string{"db/1": "db/1", "a $(b)": "'a $(b)'", "=a": "'=a'", "-y": "-- -y", "a'b": "KEY", "a\u200b": "KEY"} {
-		lock := stuckLock(podUID)
-		lock.Key = key
+func TestSuggestedCommandNamesTheOwnerAsText(t *testing.T) {
+	for uid, want := range map[string]string{podUID: podUID, "a $(b)": "'a $(b)'", "=a": "'=a'", "-y": "-y", "a'b": "UID", "a\u200b": "UID"} {
+		lock := stuckLock(uid)
 		got := stderrOf(t, func() error { suggestRelease(&lock); return nil })
-		if !strings.Contains(got, "holdfast force --reason TEXT "+want) {
+		if !strings.Contains(got, "holdfast force --reason TEXT --uid-prefix="+want+"\n") {
 			t.Errorf("got %q, want the argument %s", got, want)
 		}
 	}
