@@ -79,8 +79,7 @@ class Sweep:
         return run_cell(cell, self._setup)
 
     def _lag_during(self, outcome: Outcome) -> float:
-        lags = self._setup.meter.lags(outcome.began, outcome.ended)
-        return max(lags, default=0)
+        return self._setup.meter.lag(outcome.began, outcome.ended)
 
     def _report(self, cell: Cell, outcome: Outcome, verdict: str) -> None:
         if not outcome.violations and not self._verbose:

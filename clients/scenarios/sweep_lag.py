@@ -25,10 +25,11 @@ class LagMeter:
             if last - due > MAX_LAG:
                 self._stalls.append((due, last))
 
-    def lags(self, began: float, ended: float) -> list[float]:
-        """Returns the lengths of the stalls above MAX_LAG in this period."""
-        return [
+    def lag(self, began: float, ended: float) -> float:
+        """Returns the longest stall above MAX_LAG in this period, or 0."""
+        lags = [
             end - start
             for start, end in self._stalls
             if start < ended and end > began
         ]
+        return max(lags, default=0)

@@ -51,12 +51,9 @@ def early_ends(owner: Owner, history: dict[str, PastHold]) -> Iterator[str]:
             )
 
 
-def needless_losses(
-    owner: Owner, outage: float, stalled: float
-) -> Iterator[str]:
-    """A lock survives an outage well below a third of its TTL. The seconds for
-    which the machine has `stalled` count as a part of the outage."""
-    is_short = outage + stalled <= _SURVIVED_SHARE * owner.ttl
+def needless_losses(owner: Owner, outage: float) -> Iterator[str]:
+    """A lock survives an outage well below a third of its TTL."""
+    is_short = outage <= _SURVIVED_SHARE * owner.ttl
     if owner.ttl >= _MIN_TTL and is_short and owner.told < owner.stopped:
         yield (
             f"dropped: {owner.name} lost a lock with a TTL of {owner.ttl:g} s "
@@ -65,17 +62,16 @@ def needless_losses(
 
 
 def short_margins(
-    owner: Owner, history: dict[str, PastHold], stalled: float
+    owner: Owner, history: dict[str, PastHold]
 ) -> Iterator[str]:
-    """At least half of the safety margin is left when the program is told. The
-    client is excused for the seconds for which the machine has `stalled`."""
+    """At least half of the safety margin is left when the program is told."""
     if owner.ttl < _MIN_TTL:
         return
     margin = _SAFETY_MARGIN * owner.ttl
     for token in history.keys() & owner.tokens:
         end, until = history[token]
         left = until - owner.relied_until
-        if end == "expired" and left + stalled < margin / 2:
+        if end == "expired" and left < margin / 2:
             yield (
                 f"short margin: {owner.name} had {left:.2f} s of {margin:g} s "
                 "left to stop its work"

@@ -211,16 +211,15 @@ class Trial:
         )
         self.history = self.deployment.history(self.key)
         violations += sweep_rules.overlaps(self.owners)
-        outage = self.outage.duration
+        # If the checker has stalled, the client and the servers may have
+        # stalled for longer, so no rule may demand that they were fast.
+        outcome, outage = self.outcome, self.outage.duration
+        has_stalled = self.setup.meter.lag(outcome.began, outcome.ended) > 0
         for owner in self.owners:
-            # Only a stall within the owner's last TTL can have harmed it.
-            end = owner.relied_until
-            stalled = sum(self.setup.meter.lags(end - owner.ttl, end))
             violations += sweep_rules.early_ends(owner, self.history)
-            violations += sweep_rules.needless_losses(owner, outage, stalled)
-            violations += sweep_rules.short_margins(
-                owner, self.history, stalled
-            )
+            if not has_stalled:
+                violations += sweep_rules.needless_losses(owner, outage)
+                violations += sweep_rules.short_margins(owner, self.history)
             if self.cell.deployment != "redis":
                 violations += sweep_rules.unrecorded(owner, self.history)
         self.take_notes()
