@@ -135,6 +135,8 @@ class Gateway:
         if page.location:
             port = str(self._port)
             headers["Location"] = page.location.replace("PORT", port)
+        if page.retry_after:
+            headers["Retry-After"] = str(page.retry_after)
         if page.is_rewritten:
             headers["Holdfast-Service"] = self._upstream.service
         line = f"HTTP/1.1 {page.status} Gateway"

@@ -13,6 +13,7 @@ class Page(NamedTuple):
     status: int
     body: str = ""
     location: str = ""
+    retry_after: int = 0  # in seconds
     # "all" requests get the page; or only the "calls" of a gateway that drops
     # the Upgrade header; or only the "handshakes" of streams.
     to: str = "all"
@@ -108,7 +109,7 @@ ROWS = [
     _page("JSON", Page(404, _json(error="Not Found")), "404|Not Found"),
 
     # A gateway that is overloaded, or has no server.
-    _page("HTML", Page(429, _HTML)),
+    _page("HTML, Retry-After", Page(429, _HTML, retry_after=3600)),
     _page(
         "JSON", Page(429, _json(error="rate_limited", message="slow down")),
         "429|slow down",
