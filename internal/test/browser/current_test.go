@@ -188,6 +188,7 @@ func TestEveryViewNoticesASilentServer(t *testing.T) {
 	for hash := range viewChecks {
 		tabs = append(tabs, s.browse(at(hash)).waitLive())
 	}
+	searching := s.browse(at("#search=deploy")).waitLive()
 	isSilent.Store(true)
 	for _, p := range tabs {
 		// The page measures the time itself. Its timers, like this one, are late on a stalling machine.
@@ -207,6 +208,10 @@ func TestEveryViewNoticesASilentServer(t *testing.T) {
 	for _, p := range tabs {
 		p.waitLive()
 	}
+	// The stalled search must not count as an expensive one, which is followed by a long pause.
+	searching.waitLive()
+	s.lock("ci-7", "", watchedKey)
+	searching.wantHolder(watchedKey, "ci-7")
 }
 
 func TestClusterPanelTurnsGrayWithoutItsNode(t *testing.T) {

@@ -22,7 +22,7 @@ let awaited = false; // past is not yet that of the filter
 let timer = 0; // until the next request
 let remembers = true; // false if the server has no history
 
-const request = coalesced(load, (took) => 20 * took);
+const request = coalesced(load, (took) => Math.min(20 * took, afterScan(took)));
 
 /** Searches the history again, because it may have changed. */
 export const catchUp = coalesced(async () => {

@@ -86,7 +86,10 @@ function route() {
     list = location.hash || "#";
     $("key-back").href = list;
     locks.show(shown);
-    if (previous !== "list") resume();
+    if (previous !== "list") {
+      pollNow();
+      refresh(true);
+    }
   } else {
     locks.leave();
   }
@@ -125,6 +128,7 @@ function resume() {
   if (document.hidden) return;
   pollNow();
   refresh(true);
+  if (view() === "list") locks.reload(); // a search that the server has stalled is followed by a long pause
 }
 
 /** Returns the handlers of a part. onTrouble receives the error of each request, or nothing after a success. */
@@ -285,7 +289,7 @@ problems.start((summary, error) => {
   [serverHealth, silent] = [summary, error];
   if (isBack) {
     header.refresh();
-    refresh(true);
+    resume();
   }
   if (hasLoaded || stale || error) judge();
 });
