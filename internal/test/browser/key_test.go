@@ -81,7 +81,7 @@ func TestPageOfAKey(t *testing.T) {
 }
 
 // The past of a key, with each way in which a hold can end.
-const pastOfKey = `{"since":"2026-12-20T01:00:00.000Z","holds":[
+const pastOfKey = `{"now":"2026-12-22T06:00:00.000Z","since":"2026-12-20T01:00:00.000Z","holds":[
 	{"key":"k","uid":"now","mode":"exclusive","version":9,"waited":0,"from":"2026-12-20T02:20:00.000Z"},
 	{"key":"k","uid":"<i>stuck</i>","mode":"exclusive","version":7,"waited":12000,"from":"2026-12-20T02:09:00.000Z","until":"2026-12-20T02:19:00.000Z",
 		"end":"forced","reason":"<b>no answer</b>","by":"alice","note":"rolling out"},
@@ -141,7 +141,7 @@ func TestPastOfAMinute(t *testing.T) {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			for _, test := range cases {
 				if r.URL.Path == "/history" && r.URL.Query().Get("from") == test.From {
-					w.Write(test.Answer)
+					fmt.Fprintf(w, `{"now":"2026-12-22T06:00:00.000Z",%s`, test.Answer[1:])
 					return
 				}
 			}
@@ -188,7 +188,7 @@ func TestNameThatWasNeverLockedIsDoubted(t *testing.T) {
 	s := serve(t, func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/history" && r.URL.Query().Get("key") == "redis" {
-				fmt.Fprint(w, `{"since":"2026-12-01T00:00:00Z","partial":true,"holds":[],"abandoned":[],"deadlocks":[],"waiting":[]}`)
+				fmt.Fprint(w, `{"now":"2099-01-01T00:00:00Z","since":"2026-12-01T00:00:00Z","partial":true,"holds":[],"abandoned":[],"deadlocks":[],"waiting":[]}`)
 				return
 			}
 			next.ServeHTTP(w, r)
@@ -306,7 +306,7 @@ func TestHistorySaysSinceWhenItHasAllDeadlocks(t *testing.T) {
 				next.ServeHTTP(w, r)
 				return
 			}
-			refuse(w, http.StatusOK, `{"since":"2026-03-01T02:10:00.000Z","deadlocks_since":"2026-03-01T02:20:00.000Z",`+
+			refuse(w, http.StatusOK, `{"now":"2026-03-02T00:00:00.000Z","since":"2026-03-01T02:10:00.000Z","deadlocks_since":"2026-03-01T02:20:00.000Z",`+
 				`"holds":[],"abandoned":[],"deadlocks":[],"waiting":[]}`)
 		})
 	})

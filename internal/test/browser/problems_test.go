@@ -1,9 +1,7 @@
 package browser
 
 import (
-	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,27 +37,6 @@ func TestBannerListsTheProblemsWhileTheyLast(t *testing.T) {
 	}
 }
 
-// After a rollback, the server lacks the route.
-func TestBannerDisappearsIfTheServerListsNoProblems(t *testing.T) {
-	t.Parallel()
-	needs.Long(t)
-	var isOld atomic.Bool
-	s := serve(t, func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == "/problems" && isOld.Load() {
-				r.URL.Path = "/unknown"
-			}
-			next.ServeHTTP(w, r)
-		})
-	})
-	s.state.Store(&problems.State{StoreSlow: true})
-	p := s.browse(desktop).waitLive()
-	p.wantShown("state", "1 problem")
-	isOld.Store(true)
-	p.want(`document.getElementById("problems").checkVisibility()`, "false")
-	p.wantText(`document.getElementById("state").innerText`, "Live")
-}
-
 func TestNoteSaysWhoseProblemsAreUnknown(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
@@ -71,8 +48,8 @@ func TestNoteSaysWhoseProblemsAreUnknown(t *testing.T) {
 	p.want(contrast, `""`)
 
 	const markup = "<img src=x onerror=ran(1)>"
-	s.state.Store(&problems.State{Node: markup, Peers: []problems.Peer{{ID: "n2", Responded: true}, {ID: "n3"}}})
-	p.wantShown("unchecked", "Node n2 is too old", "Node n3 did not respond to node "+markup)
+	s.state.Store(&problems.State{Node: markup, Peers: []problems.Peer{{ID: "n3"}}})
+	p.wantShown("unchecked", "Node n3 did not respond to node "+markup)
 	p.wantText(`document.getElementById("state").innerText`, "Live")
 
 	slow := problems.State{StoreSlow: true}

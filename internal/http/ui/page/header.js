@@ -14,7 +14,7 @@ export function show(view) {
 
 /** Fetches the version. Call it after every reconnection, since the server may have been upgraded. */
 export async function refresh() {
-  const { version = "" } = await ask("GET", "version").catch(() => ({})); // older servers lack the route
+  const { version = "" } = await ask("GET", "version").catch(() => ({})); // the views show the error
   say($("version"), version);
 }
 

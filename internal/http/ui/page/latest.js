@@ -23,10 +23,7 @@ const isOrdinary = ({ type }) => ["granted", "released", "skipped"].includes(typ
 /** Returns the type of an event. The release of a failed or skipped run has that outcome as its type. */
 const typeOf = ({ type, note }) => (type === "released" && parseNote(note).outcome) || type;
 
-/**
- * Adds events. Those of servers up to 3fbb833 carry no time: when is that of their arrival, or undefined for events
- * that were missed before.
- */
+/** Adds events. when is the time of their arrival, which stands in for that of a gap, or undefined for events that were missed before. */
 export function add(events, when) {
   const told = events.filter(({ type }) => type !== "extended").slice(-200);
   if (told.length === 0) return;

@@ -177,7 +177,7 @@ function drawInvalid(error) {
 async function find(query) {
   if (!showsProblems()) return undefined;
   const pages = before;
-  // The request for the page itself reports errors. An older server rejects sort=problems.
+  // The request for the page itself reports errors.
   const found = await list({ ...filterQuery(), ...query, limit: PAGE }).catch(() => undefined);
   return pages === before ? found?.locks : undefined;
 }

@@ -146,7 +146,6 @@ async function load() {
   const during = asked.time && { from: new Date(asked.time.from).toISOString(), until: new Date(asked.time.until).toISOString() };
   const query = { key: asked.key, ...asked.filter, ...during };
   const asksOwners = Boolean(asked.key && during);
-  const here = Date.now(); // servers up to ab2d4f92 do not tell their time
   try {
     const read = await (asksOwners ? readOwners(query, rows) : readNewest(query, rows, rows > PART ? reading : undefined));
     const answer = asksOwners ? whole(read) : select(read, rows);
@@ -156,7 +155,7 @@ async function load() {
     if (asked !== of) return refresh(true);
     [reading, hasFailed] = [read, false];
     if (!of.key) ofAllKeys = { id: of.id, reading };
-    const now = answer.now ? Date.parse(answer.now) : here;
+    const now = Date.parse(answer.now);
     draw(answer, now, asksOwners ? rows : Infinity);
     sayParts($("key-last"), ...isUnknown ? [unknown(answer.since, now, other)] : of.time || !of.key ? [] : trouble(answer));
     report();

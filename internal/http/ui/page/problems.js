@@ -42,7 +42,6 @@ async function read() {
     const received = await ask("GET", "problems", {}, { patience: PATIENCE });
     if (received.problems) report = received;
   } catch (error) {
-    if (error.status === 404) report = { problems: [] }; // servers up to 1.5 lack the route
     if (!error.status || error.status >= 500) return error;
   }
 }
@@ -90,11 +89,9 @@ function makeItem() {
  * @param {Report} report
  */
 function drawUnchecked({ cluster, shared_backend }) {
-  const sentences = (cluster?.unchecked ?? []).map(({ node, reason }) => {
+  const sentences = (cluster?.unchecked ?? []).map(({ node }) => {
     const name = node ? `Node ${node}` : "A node";
-    return reason === "too_old"
-      ? `${name} is too old to report its problems here.`
-      : `${name} did not respond to ${cluster.node ? `node ${cluster.node}` : "this server"}, so its problems are unknown.`;
+    return `${name} did not respond to ${cluster.node ? `node ${cluster.node}` : "this server"}, so its problems are unknown.`;
   });
   if (shared_backend) sentences.push("This page shows the problems of one server. Other servers that share its Redis backend are not checked.");
   $("unchecked").hidden = sentences.length === 0;
