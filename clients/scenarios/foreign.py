@@ -30,6 +30,7 @@ from drivers import CLIENTS, prepare
 from foreign_gateway import Upstream
 from foreign_rows import ROWS, Message, Row
 from foreign_trial import Setup, run_trial
+from sweep_lag import LagMeter
 from sweep_servers import Deployment
 from tests.harness import BINARY
 
@@ -71,7 +72,7 @@ def set_up(clients: list[str]) -> Iterator[Setup]:
         ca = f"{work}/trusted/certs/ca.pem"
         env |= {"HOLDFAST_CA": ca, "NODE_EXTRA_CA_CERTS": ca}
         upstream = Upstream(port, service_at(port), trusted, untrusted)
-        yield Setup(commands, env, deployment, upstream)
+        yield Setup(commands, env, deployment, upstream, LagMeter())
 
 
 def new_parser() -> argparse.ArgumentParser:

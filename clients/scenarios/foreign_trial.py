@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from foreign_gateway import Gateway, Upstream
 from foreign_rows import TOKEN, Handshake, Row
 from owners import TIMEOUT
+from sweep_lag import LagMeter
 from sweep_owners import Owner, Program
 from sweep_servers import RIVAL, Deployment
 from tests.harness import eventually
@@ -29,6 +30,9 @@ _TTLS = 3, 10, 30
 
 # The option for the other locks, which need no renewal during a trial.
 _LONG_TTL = f"exp={_LONG}"
+
+# How often a call that must give up is made while the machine keeps stalling.
+_ATTEMPTS = 5
 
 # How the drivers report an error that is not one of the library's own.
 _CRASHES = "crashed", "gave-up", "status-2"
@@ -50,6 +54,7 @@ class Setup(NamedTuple):
     env: dict[str, str]  # of the drivers
     deployment: Deployment
     upstream: Upstream
+    meter: LagMeter
 
 
 class Violation(Exception):
@@ -170,11 +175,19 @@ class Trial:
     def meet_failure(self, name: str, gateway: Gateway, *call: str) -> None:
         gateway.fail()
         patience = _LONG if self.row.is_permanent else _SHORT
-        owner = self.call(name, gateway, patience, *call, _LONG_TTL, "wait=0")
-        if self.program.await_grant(owner):
-            self.expect_grant(owner)  # over the transport that works
-        else:
-            self.expect_cause(owner)
+        words = *call, _LONG_TTL, "wait=0"
+        # After a stall of the machine, a timeout is the true cause.
+        for attempt in range(_ATTEMPTS):
+            began = time.time()
+            owner = self.call(f"{name}-{attempt}", gateway, patience, *words)
+            if self.program.await_grant(owner):
+                self.expect_grant(owner)  # over the transport that works
+                return
+            if owner.result != "unavailable" or self.names_cause(owner):
+                break
+            if not self.setup.meter.lag(began, time.time()):
+                break
+        self.expect_cause(owner)
 
     def wait_through_failure(
         self, name: str, gateway: Gateway, verb: str
@@ -216,11 +229,14 @@ class Trial:
             raise Violation(f"the job counts as {owner.result!r}")
         if owner.result in _CRASHES:
             raise Violation(f"crash: {_describe(owner)}")
-        if not re.search(self.row.cause, owner.error, re.IGNORECASE):
+        if not self.names_cause(owner):
             raise Violation(
                 f"expected the cause {self.row.cause!r}, "
                 f"got {_describe(owner)}"
             )
+
+    def names_cause(self, owner: Owner) -> bool:
+        return bool(re.search(self.row.cause, owner.error, re.IGNORECASE))
 
     def check_output(self) -> Iterator[str]:
         texts = {"the log": self.log()}

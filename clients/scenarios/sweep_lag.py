@@ -1,4 +1,4 @@
-"""Measures the stalls of sweep.py, which distort the times in its cells."""
+"""Measures the stalls that distort the times in sweep.py and foreign.py."""
 
 import threading
 import time
