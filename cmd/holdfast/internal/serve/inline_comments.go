@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/platform/dotenv"
 	"holdfast/internal/platform/timing"
 	"holdfast/internal/stores/raftstore"
+	"holdfast/internal/stores/redisconn"
 	"holdfast/internal/stores/redisstore"
 )
 
@@ -53,11 +54,12 @@ func (c *Command) checkRedisPrefix(ctx context.Context, log *slog.Logger, option
 	if !commented || c.sources.Source("redis-prefix") != settings.Environment {
 		return nil
 	}
-	if _, err := c.location(); err != nil {
+	conn, err := redisconn.New(options.URL, time.Second)
+	if err != nil {
 		return nil // redisstore.New reports the invalid URL
 	}
-	found, err := hasRedisState(ctx, log.With("prefix", options.Prefix), options,
-		"the Redis prefix seems to contain an inline comment; waiting for Redis to check whether the prefix is in use")
+	conn.Close()
+	found, err := hasRedisState(ctx, log.With("prefix", options.Prefix), options)
 	if err != nil {
 		return err
 	}
@@ -70,15 +72,15 @@ func (c *Command) checkRedisPrefix(ctx context.Context, log *slog.Logger, option
 }
 
 // hasRedisState reports whether a store with the given options has ever written to Redis. It
-// retries until Redis responds. After the first failed attempt, it logs the given message.
-func hasRedisState(ctx context.Context, log *slog.Logger, options redisstore.Options, message string) (bool, error) {
+// retries until Redis responds. It logs the first failed attempt.
+func hasRedisState(ctx context.Context, log *slog.Logger, options redisstore.Options) (bool, error) {
 	for logged := false; ; logged = true {
 		found, err := redisstore.Exists(ctx, options)
 		if err == nil {
 			return found, nil
 		}
 		if !logged {
-			log.Warn(message, "error", err)
+			log.Warn("the Redis prefix seems to contain an inline comment; waiting for Redis to check whether the prefix is in use", "error", err)
 		}
 		if !timing.Sleep(ctx, redisRetryInterval) {
 			return false, context.Cause(ctx)

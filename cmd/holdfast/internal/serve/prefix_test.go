@@ -6,12 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast"
 	"holdfast/cmd/holdfast/internal/settings"
-	"holdfast/internal/test/logtest"
 	"holdfast/internal/test/redistest"
 )
 
@@ -83,62 +84,48 @@ func TestNamesWithAndWithoutThePrefix(t *testing.T) {
 	}
 }
 
-// Earlier releases ignore HOLDFAST_DATA_DIR, so the state may be elsewhere.
-func TestPrefixedNameMustNotLeaveTheStateBehind(t *testing.T) {
+// The variables select the store even though its default location already holds another service's locks.
+func TestPrefixedVariablesSelectTheStore(t *testing.T) {
 	t.Chdir(t.TempDir())
 	redis := redistest.Start(t)
-	var log logtest.Log
-	check := func(environment map[string]string, dotenv string, args ...string) error {
+	lockThrough := func(t *testing.T, uid string, environment map[string]string) {
 		t.Helper()
-		command, err := parseServe(t, args, environment, dotenv)
+		command, err := parseServe(t, nil, environment, "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		return command.checkLegacyLocation(t.Context(), slog.New(slog.NewTextHandler(&log, nil)))
-	}
-	want := func(err error, texts ...string) {
-		t.Helper()
-		for _, text := range texts {
-			if err == nil || !strings.Contains(err.Error(), text) {
-				t.Errorf("got %v, want a refusal with %s", err, text)
-			}
+		store, err := command.openStore(t.Context(), slog.New(slog.DiscardHandler), nil)
+		if err != nil {
+			t.Fatalf("with %v: got %v, want an open store", environment, err)
 		}
-		if len(texts) == 0 && err != nil {
-			t.Errorf("got %v, want no refusal", err)
-		}
+		defer store.Close()
+		redistest.Eventually(t, "the store grants the lock to "+uid, func() bool {
+			_, err := store.Lock(t.Context(), holdfast.LockRequest{UID: uid, Keys: holdfast.Keys("invoice/7"), Exp: time.Hour})
+			return err == nil
+		})
 	}
-	elsewhere := map[string]string{"HOLDFAST_DATA_DIR": "elsewhere"}
-	want(check(elsewhere, ""))
-
+	lockThrough(t, "shipping", map[string]string{"REDIS_URL": redis.URL()})
 	if err := os.MkdirAll(filepath.Join("holdfast-data", "wal"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	want(check(elsewhere, ""), "HOLDFAST_DATA_DIR", absolute("elsewhere"), absolute("holdfast-data"))
-	want(check(nil, "HOLDFAST_REDIS_URL="+redis.URL()), "HOLDFAST_REDIS_URL", "Redis at "+redis.Addr(), absolute("holdfast-data"))
-	want(check(elsewhere, "DATA_DIR=holdfast-data"), absolute("holdfast-data"))
-	want(check(elsewhere, "DATA_DIR=third"))
-	want(check(map[string]string{"HOLDFAST_DATA_DIR": "./holdfast-data"}, ""))
-	want(check(map[string]string{"DATA_DIR": "elsewhere"}, ""))
-	want(check(elsewhere, "", "--data-dir", "elsewhere"))
-	want(check(elsewhere, "", "-N"))
 
-	prefixed := map[string]string{"REDIS_URL": redis.URL(), "HOLDFAST_REDIS_PREFIX": "billing"}
-	want(check(prefixed, ""))
-	before, err := parseServe(t, []string{"--redis-url", redis.URL()}, nil, "")
-	if err != nil {
-		t.Fatal(err)
+	for _, row := range []struct {
+		prefix      string
+		environment map[string]string
+	}{
+		{"billing", map[string]string{"REDIS_URL": redis.URL()}},
+		{"reports", map[string]string{"HOLDFAST_REDIS_URL": redis.URL()}},
+		{"exports", map[string]string{"HOLDFAST_REDIS_HOST": redis.Host, "HOLDFAST_REDIS_PORT": strconv.Itoa(redis.Port)}},
+	} {
+		t.Run(row.prefix, func(t *testing.T) {
+			row.environment["HOLDFAST_REDIS_PREFIX"] = row.prefix
+			lockThrough(t, row.prefix, row.environment)
+			key := "{" + row.prefix + "}:k:invoice/7"
+			if got := redis.Do("EXISTS", key); got != "1" {
+				t.Errorf("EXISTS %s: got %s, want 1", key, got)
+			}
+		})
 	}
-	store, err := openRedis(t.Context(), &before, slog.New(slog.NewTextHandler(&log, nil)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer store.Close()
-	if _, err := store.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys("k")}); err != nil {
-		t.Fatal(err)
-	}
-	want(check(prefixed, ""), "HOLDFAST_REDIS_PREFIX", `prefix "billing"`, `prefix "holdfast"`)
-	want(check(map[string]string{"REDIS_URL": redis.URL(), "HOLDFAST_REDIS_PREFIX": "holdfast"}, ""))
-	want(check(map[string]string{"REDIS_URL": redis.URL(), "HOLDFAST_STORE": "disk"}, "HOLDFAST_DATA_DIR=elsewhere"), absolute("holdfast-data"))
 }
 
 func TestIgnoredLinesOfDotenvAreKnownByNumber(t *testing.T) {

@@ -5,7 +5,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
+	"holdfast/internal/stores/redisconn"
 	"holdfast/internal/test/logtest"
 	"holdfast/internal/test/redistest"
 )
@@ -41,9 +43,16 @@ func TestRedisVariablesOfOtherProgramsAreIgnoredWithAWarning(t *testing.T) {
 			}
 			defer store.Close()
 			redistest.Eventually(t, "the store is ready", func() bool { return store.ready(t.Context()) == nil })
-			place, err := command.location()
-			if err != nil || store.kind != test.store || place.database != test.database {
-				t.Errorf("got store %s, database %d, error %v; want store %s, database %d", store.kind, place.database, err, test.store, test.database)
+			if store.kind != test.store {
+				t.Errorf("got store %s, want %s", store.kind, test.store)
+			}
+			conn, err := redisconn.New(command.redisURL(), time.Second)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			if got := conn.Database(); got != test.database {
+				t.Errorf("got database %d, want %d", got, test.database)
 			}
 			var names []string
 			for _, match := range ignoredName.FindAllStringSubmatch(log.String(), -1) {

@@ -3,7 +3,6 @@
 package settings
 
 import (
-	"cmp"
 	"fmt"
 	"log/slog"
 	"reflect"
@@ -49,7 +48,6 @@ type Sources struct {
 	dotenv      func() (dotenv.File, error) // reads the file once, on first use
 
 	resolved  map[string]resolvedValue // keyed by flag name
-	legacy    map[string]string        // keyed by flag name; see LegacyValue
 	Invalid   []InvalidValue
 	WrongCase []string // names in .env that match a setting except for case or hyphens
 }
@@ -68,7 +66,6 @@ func NewSources(environment func(string) string, path string) *Sources {
 		environment: environment,
 		dotenv:      sync.OnceValues(func() (dotenv.File, error) { return readDotenv(path, environment) }),
 		resolved:    map[string]resolvedValue{},
-		legacy:      map[string]string{},
 	}
 }
 
@@ -97,11 +94,6 @@ func (s *Sources) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, 
 		return nil, nil
 	}
 	s.resolved[flag.Name] = value
-	if value.variable != variable {
-		if legacy := s.find(flag, file, []string{variable}); legacy.text != value.text {
-			s.legacy[flag.Name] = cmp.Or(legacy.text, flag.Default)
-		}
-	}
 	if value.err == nil {
 		_, value.err = decode(flag, value.text)
 	}
@@ -138,14 +130,6 @@ func (s *Sources) Source(flag string) string { return s.resolved[flag].source }
 
 // Variable returns the name of the variable that set the given flag, or "" if no variable did.
 func (s *Sources) Variable(flag string) string { return s.resolved[flag].variable }
-
-// LegacyValue returns the value that the named flag would have in releases up to 7561f031. Those
-// releases ignore variables that start with [Prefix]. If the value would be the same as in this
-// release, ok is false.
-func (s *Sources) LegacyValue(flag string) (value string, ok bool) {
-	value, ok = s.legacy[flag]
-	return value, ok
-}
 
 // IgnoredLines returns the line numbers of the .env lines that set nothing and may be mistakes.
 func (s *Sources) IgnoredLines() []int {
