@@ -20,17 +20,14 @@ type Unchecked struct {
 	Reason string `json:"reason"`
 }
 
-// The values of [Unchecked.Reason].
-const (
-	NoResponse = "no_response"
-	TooOld     = "too_old" // nodes up to 1.6 do not send their problems
-)
+// NoResponse is the only value of [Unchecked.Reason].
+const NoResponse = "no_response"
 
 // Peer is what another node has reported about itself.
 type Peer struct {
 	ID        string
 	Responded bool
-	Problems  []Relayed // nil if the node has not sent its problems
+	Problems  []Relayed
 }
 
 // Relayed is a problem as nodes send it to each other. It has both messages, because only the node
@@ -56,15 +53,12 @@ func (s *State) cluster(own []Problem) *Cluster {
 	c := &Cluster{Node: s.Node}
 	views := []View{nodeView(s.Node, own)}
 	for _, peer := range s.Peers {
-		switch {
-		case !peer.Responded:
+		if !peer.Responded {
 			c.Unchecked = append(c.Unchecked, Unchecked{peer.ID, NoResponse})
-		case peer.Problems == nil:
-			c.Unchecked = append(c.Unchecked, Unchecked{peer.ID, TooOld})
-		default:
-			list := lists.Map(peer.Problems, func(r Relayed) Problem { return Problem{r.Code, r.Message, r.Public} })
-			views = append(views, nodeView(peer.ID, list))
+			continue
 		}
+		list := lists.Map(peer.Problems, func(r Relayed) Problem { return Problem{r.Code, r.Message, r.Public} })
+		views = append(views, nodeView(peer.ID, list))
 	}
 	slices.SortFunc(views, func(a, b View) int { return strings.Compare(a.Server, b.Server) })
 	c.Problems = append(Merged{}, Merge(views)...) // send [] instead of null

@@ -46,7 +46,6 @@ func TestClusterListsEachProblemOnceWithItsNodes(t *testing.T) {
 			[]string{"b,c: the server rejected a request 1s ago because the request was too large"}},
 		"lockouts": {State{Lockouts: lockedOut(3)}, []Peer{peer("c", State{Lockouts: lockedOut(4)})},
 			[]string{"b,c: clients are locked out because their access token lacks a permission (3 requests in 0s, the last from lb)"}},
-		"old node": {State{}, []Peer{{ID: "a", Responded: true}, peer("c", State{})}, []string{"a: too_old"}},
 		"node down": {misses("c"), []Peer{peer("a", misses("c")), {ID: "c"}},
 			[]string{": node c is unreachable", "c: no_response"}},
 		"cut off": {State{NotReady: "no leader", Unreachable: []string{"a", "c"}}, []Peer{{ID: "a"}, {ID: "c"}},
@@ -68,7 +67,7 @@ func TestClusterListsEachProblemOnceWithItsNodes(t *testing.T) {
 
 func TestDetailsOfPeersAreRedactedLikeOwnDetails(t *testing.T) {
 	for code, troubled := range statesByCode() {
-		s := State{Node: "private-1", Peers: []Peer{peer("private-2", troubled), {ID: "private-3"}, {ID: "private-4", Responded: true}}}
+		s := State{Node: "private-1", Peers: []Peer{peer("private-2", troubled), {ID: "private-3"}, {ID: "private-4"}}}
 		response := s.Response(false)
 		body, err := json.Marshal(response)
 		if err != nil || strings.Contains(string(body), "private") || !response.Cluster.Problems.Has(code) || len(response.Cluster.Unchecked) != 2 {

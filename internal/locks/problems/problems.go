@@ -59,7 +59,7 @@ type Problem struct {
 // Response is the body of a response from GET /problems.
 type Response struct {
 	Problems []Problem `json:"problems"`          // those of the responding server
-	Cluster  *Cluster  `json:"cluster,omitempty"` // only from cluster nodes later than 1.6
+	Cluster  *Cluster  `json:"cluster,omitempty"` // only from cluster nodes
 
 	// SharedBackend is true if other servers may share this server's Redis backend. Their problems
 	// are unknown.

@@ -209,27 +209,19 @@ func TestUpgradeCausesNoFalseProblem(t *testing.T) {
 	older, newer := upgradePrograms(t)
 	s := newTestbedWithOwnFiles(t, older)
 	n1, n2, n3 := s.nodes[0], s.nodes[1], s.nodes[2]
-	hasPeerReports := s.problemsOf(n3).Cluster != nil
 	s.must(os.WriteFile(s.d.Program, fmt.Appendf(nil, ownFiles, newer), 0o755))
 	for _, node := range []*netns.Host{n1, n2} {
 		s.must(s.server(node).Terminate())
 		s.must(s.server(node).Start(t.Context()))
 	}
 	throughN1 := statusCall{newer, "ops", []*netns.Host{n1}}
-	var unchecked []string
-	if !hasPeerReports {
-		unchecked = []string{"unchecked node n3 is too old"}
-		s.awaitStatus(throughN1, unchecked...)
-		s.awaitStatus(statusCall{newer, "ops", []*netns.Host{n3}}, "unchecked 2 of 3 nodes")
-		s.wantCheck(throughN1, 69)
-	}
 	for _, program := range []string{older, newer} {
 		s.awaitStatus(statusCall{program, "ops", s.nodes})
 	}
 	s.wantCheck(statusCall{newer, "ops", s.nodes}, 0)
 
 	s.giveExpiringCertificate(n2)
-	s.awaitStatus(throughN1, append([]string{"problem node n2: .* certificate_expires"}, unchecked...)...)
+	s.awaitStatus(throughN1, "problem node n2: .* certificate_expires")
 	s.giveExpiringCertificate(n3)
 	for _, program := range []string{older, newer} {
 		s.awaitStatus(statusCall{program, "ops", s.nodes}, "problem https://n[23].*:3000: .* expires", "problem https://n[23].*:3000: .* expires")

@@ -61,8 +61,7 @@ type status struct {
 	Warnings  []string `json:"warnings,omitempty"`  // see status.warnings
 	Unchecked []string `json:"unchecked,omitempty"` // the servers whose problems are unknown
 
-	conditions conditions
-	single     bool // the server is not a cluster node
+	single bool // the server is not a cluster node
 
 	// These fields hold the text to print when a value is missing. For example, noCluster is
 	// printed if Cluster is nil.
@@ -132,7 +131,7 @@ func readStatus(ctx context.Context, flags connect.Flags, locks *client.Client) 
 	}
 	readReports(ctx, flags, s.Servers)
 	s.AuthFilesDiffer = authFilesDiffer(s.Servers)
-	s.Warnings, s.Unchecked = s.warnings(), s.uncheckedNodes()
+	s.Warnings, s.Unchecked = s.warnings(), s.unchecked()
 	if s.showsOneRedisServer() {
 		s.Unchecked = append(s.Unchecked, oneRedisServer)
 	}
@@ -152,7 +151,7 @@ func (s *status) readService(ctx context.Context, locks *client.Client) (server 
 	s.single, s.noCluster = holdfast.ErrorCode(err) == holdfast.CodeNotFound, missingReason(err)
 	err = server.readMetrics(ctx, locks)
 	s.Version, s.noVersion = server.version, missingReason(err)
-	s.Store, s.conditions = server.conditions.store, server.conditions
+	s.Store = server.store
 	if server.Unauthenticated {
 		s.Unauthenticated = connect.Message(err)
 	}

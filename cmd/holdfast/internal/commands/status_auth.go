@@ -15,8 +15,7 @@ import (
 // authState is what one server reveals about the auth file that it has loaded. It is zero if the
 // server is unreachable.
 type authState struct {
-	// AuthFile is the file's digest. It is empty if the caller may not read the metrics, and for
-	// servers up to 1.3.
+	// AuthFile is the file's digest. It is empty if the caller may not read the metrics.
 	AuthFile string `json:"auth_file,omitempty"`
 
 	// Unauthenticated reports that the server has rejected the caller's credentials.

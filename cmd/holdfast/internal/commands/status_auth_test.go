@@ -19,7 +19,7 @@ func TestStatusComparesOnlyKnownAuthFiles(t *testing.T) {
 		want   string // the end of the message, or "" for none
 	}{
 		"equal":             {[3]authState{digest("1"), digest("1"), digest("1")}, ""},
-		"1.3 server":        {[3]authState{digest("1"), noDigest, digest("1")}, ""},
+		"hidden digest":     {[3]authState{digest("1"), noDigest, digest("1")}, ""},
 		"server down":       {[3]authState{digest("1"), {}, digest("1")}, ""},
 		"revoked on all":    {[3]authState{rejects, rejects, {}}, ""},
 		"stale":             {[3]authState{digest("1"), digest("2"), digest("1")}, ": digest 1 on a, c; digest 2 on b"},

@@ -37,17 +37,14 @@ func (c *Status) check(ctx context.Context, locks *client.Client, patience time.
 // status, they cover what that output shows in other ways.
 func (s *status) checkResults() (found, unchecked []string) {
 	for _, server := range s.Servers {
-		switch {
-		case !server.Ready:
+		if !server.Ready {
 			found = append(found, server.name()+" is not ready: "+server.Problem)
-		case server.report == nil && !server.reportTimedOut && !server.Unauthenticated:
-			unchecked = append(unchecked, server.name()+" did not list its problems, which needs version 1.6 or later")
 		}
 	}
 	if warning := describeSeparate(s.Servers); warning != "" {
 		found = append(found, warning)
 	}
-	return append(found, s.problemLines()...), append(unchecked, s.uncheckedNodes()...)
+	return append(found, s.problemLines()...), s.unchecked()
 }
 
 // hasLastingProblem reports whether there is a problem that an election or a stall does not explain.

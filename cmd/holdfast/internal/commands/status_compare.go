@@ -41,7 +41,7 @@ func describeSeparate(servers []serverStatus) string {
 }
 
 // differences returns the problems that only a comparison of the servers reveals, except for their
-// auth files. It ignores servers up to 1.5.
+// auth files.
 func differences(servers []serverStatus) []string {
 	if _, other := findSeparate(servers); other != "" {
 		return nil
@@ -49,13 +49,10 @@ func differences(servers []serverStatus) []string {
 	var limits groups[int]
 	var clocks []serverStatus
 	for _, server := range servers {
-		if server.report == nil {
-			continue
+		if server.store != "" { // the caller may read the metrics
+			limits.add(server.maxHolds, server.Server)
 		}
-		if server.conditions.store != "" { // the caller may read the metrics
-			limits.add(server.conditions.maxHolds, server.Server)
-		}
-		if server.report.ClockAhead != nil {
+		if server.report != nil && server.report.ClockAhead != nil {
 			clocks = append(clocks, server)
 		}
 	}

@@ -11,8 +11,6 @@ import (
 	"holdfast/internal/locks/problems"
 )
 
-const seeRejections = "see docs/troubleshooting.md#requests-are-rejected"
-
 // problemLines returns the text of all "problem" lines. In JSON, those that are not among s.Warnings
 // have fields of their own.
 func (s *status) problemLines() (lines []string) {
@@ -48,7 +46,7 @@ func (s *status) warnings() (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("node %s is unreachable; start or replace it before you restart another node", node))
 		}
 	}
-	warnings = slices.Concat(warnings, s.derivedWarnings(listed), differences(s.Servers))
+	warnings = append(warnings, differences(s.Servers)...)
 	for _, server := range s.Servers {
 		if server.Ready && server.reportTimedOut {
 			warnings = append(warnings, server.name()+" did not list its problems in time, so some may be missing here")
@@ -126,34 +124,4 @@ func unreachableNodes(cluster *holdfast.Cluster) (ids []string) {
 		return nil
 	}
 	return ids
-}
-
-// derivedWarnings returns the problems of servers up to 1.5, which do not list them. It derives them
-// from the metrics, and omits the problems of the service that a later server has listed.
-func (s *status) derivedWarnings(listed problems.Merged) (warnings []string) {
-	servers := slices.DeleteFunc(slices.Clone(s.Servers), func(server serverStatus) bool {
-		return server.report != nil || server.conditions.store == ""
-	})
-	if len(servers) == 0 {
-		return nil
-	}
-	// Each waiter counts toward the limit with at least one key.
-	if limit := s.conditions.maxHolds; limit > 0 && s.Holds != nil && *s.Holds+*s.Waiters >= limit && !listed.Has(problems.MaxHolds) {
-		warnings = append(warnings, fmt.Sprintf("the limit of %d locks (MAX_HOLDS) is reached, so new locks are rejected; %s", limit, seeRejections))
-	}
-	if s.Ready && s.conditions.redisFull && !listed.Has(problems.RedisFull) {
-		warnings = append(warnings, "the Redis backend is full, so new locks are rejected; raise its maxmemory, or remove other data")
-	}
-	for _, server := range servers {
-		if server.conditions.storeSlow {
-			warnings = append(warnings, "the store of "+server.name()+" is slow; see docs/troubleshooting.md#locking-is-slow")
-		}
-		if server.conditions.peersRefused {
-			warnings = append(warnings, server.name()+" cannot open new connections to other nodes; its log says why")
-		}
-		for _, r := range server.conditions.rejections {
-			warnings = append(warnings, fmt.Sprintf("%s rejected a request %v ago (reason %s); %s", server.name(), r.age, r.reason, seeRejections))
-		}
-	}
-	return warnings
 }

@@ -15,7 +15,7 @@ import (
 
 // fakeHealth is what a server reports to "holdfast status".
 type fakeHealth struct {
-	problems   string // the elements of the list, or "1.5" for a server without a list
+	problems   string // the elements of the list
 	metrics    string
 	clockAhead time.Duration
 	hangs      string // a path that gets no response
@@ -35,7 +35,7 @@ func (f fakeHealth) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/readyz":
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprint(w, `{"status":"ready"}`)
-	case r.URL.Path == "/problems" && f.problems != "1.5":
+	case r.URL.Path == "/problems":
 		fmt.Fprintf(w, `{"problems":[%s]}`, f.problems)
 	default:
 		http.NotFound(w, r)
@@ -46,11 +46,9 @@ func TestStatusCombinesTheProblemsOfAllServers(t *testing.T) {
 	defer func(previous time.Duration) { connectTimeout = previous }(connectTimeout)
 	connectTimeout = time.Minute // a stall of the machine must not make a server unreachable
 	const (
-		down       = `{"code":"node_unreachable","message":"node n3 is unreachable"}`
-		slow       = `{"code":"store_slow","message":"the store is slow"}`
-		full       = `{"code":"redis_full","message":"Redis is full"}`
-		oldTrouble = "holdfast_store_slow 1\nholdfast_raft_connections_refused 1\n" +
-			"holdfast_last_rejection_age_seconds{reason=\"open_files\"} 3.5\nholdfast_last_rejection_age_seconds{reason=\"max_holds\"} 61"
+		down = `{"code":"node_unreachable","message":"node n3 is unreachable"}`
+		slow = `{"code":"store_slow","message":"the store is slow"}`
+		full = `{"code":"redis_full","message":"Redis is full"}`
 	)
 	misses := func(node string) string { return strings.Replace(down, "n3", node, 1) }
 	for name, test := range map[string]struct {
@@ -64,7 +62,7 @@ func TestStatusCombinesTheProblemsOfAllServers(t *testing.T) {
 		"full Redis":      {[3]fakeHealth{{problems: full}, {problems: full}, {problems: full}}, "Redis is full; see .*"},
 		"one full Redis":  {[3]fakeHealth{{}, {problems: full}, {}}, "B: Redis is full; see .*"},
 		"Redis was full":  {[3]fakeHealth{{}, {problems: full, fails: "/readyz"}, {}}, ""},
-		"some servers":    {[3]fakeHealth{{problems: slow, metrics: "holdfast_store_slow 1"}, {}, {problems: slow}}, "A, C: the store is slow; see store_slow in .*"},
+		"some servers":    {[3]fakeHealth{{problems: slow}, {}, {problems: slow}}, "A, C: the store is slow; see store_slow in .*"},
 		"a later code":    {[3]fakeHealth{{}, {problems: `{"code":"new","message":"text","since":1}`}, {}}, "B: text; see new in .*"},
 		"no metrics":      {[3]fakeHealth{{}, {problems: slow, fails: "/metrics"}, {}}, "B: the store is slow; see store_slow in .*"},
 		"no list in time": {[3]fakeHealth{{}, {hangs: "/problems"}, {}}, "B did not list its problems in time, .*"},
@@ -72,11 +70,6 @@ func TestStatusCombinesTheProblemsOfAllServers(t *testing.T) {
 		"clock ahead":     {[3]fakeHealth{{}, {clockAhead: 2 * time.Hour}, {}}, `the clock of B is (1h59m|2h0m)\d+s ahead of the clock of [AC]; see .*`},
 		"clock behind":    {[3]fakeHealth{{}, {}, {clockAhead: -5 * time.Minute}}, `the clock of C is [45]m\d+s behind the clock of [AB]; see .*`},
 		"own clock":       {[3]fakeHealth{{clockAhead: time.Hour}, {clockAhead: time.Hour}, {clockAhead: time.Hour}}, ""},
-		"1.5 and differ":  {[3]fakeHealth{{problems: "1.5", metrics: "holdfast_max_holds 10", clockAhead: time.Hour}, {problems: "1.5"}, {}}, ""},
-		"1.5 and 1.6": {[3]fakeHealth{{problems: "1.5", metrics: oldTrouble}, {problems: slow}, {}}, "B: the store is slow; see store_slow in .*\n" +
-			"the store of A is slow; see docs/troubleshooting.md#locking-is-slow\n" +
-			"A cannot open new connections to other nodes; its log says why\n" +
-			`A rejected a request 3s ago \(reason open_files\); see docs/troubleshooting.md#requests-are-rejected`},
 	} {
 		var flags connect.Flags
 		var names []string

@@ -23,7 +23,8 @@ type serverStatus struct {
 	authState
 
 	version        string
-	conditions     conditions
+	store          string          // as in --store; empty if the metrics are unknown
+	maxHolds       int             // zero means no limit
 	report         *connect.Report // nil if the server has not listed its problems
 	reportTimedOut bool
 }

@@ -24,8 +24,7 @@ type Report struct {
 	ClockAhead *time.Duration
 }
 
-// Problems asks the given server for its problems. It fails for servers up to 1.5, which have no
-// such list.
+// Problems asks the given server for its problems.
 func (a *Flags) Problems(ctx context.Context, server string) (*Report, error) {
 	client, err := a.httpClient()
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // ServiceName asks the given server for its service name. It returns "" if the server does not
-// respond. It also returns "" for release 6b439c89, which reports no service name.
+// respond.
 func (a *Flags) ServiceName(ctx context.Context, server string) string {
 	client, err := a.httpClient()
 	if err != nil {
