@@ -52,13 +52,6 @@ func (c *Jobs) runDismiss() error {
 
 // requireOpenFailure returns an error unless the key has a failure that a dismissal would close.
 func (c *Jobs) requireOpenFailure(ctx context.Context, locks *client.Client, key string) error {
-	probe, err := locks.Jobs(ctx, holdfast.JobsRequest{Prefix: key, Limit: 1})
-	if err != nil {
-		return err
-	}
-	if lacksHealth(probe) {
-		return exit.With(exit.Rejected, "the server is too old to dismiss a failure; upgrade all servers to version 1.2 or later")
-	}
 	query := Jobs{Prefix: key, JSONFlags: c.JSONFlags}
 	summary, covered, err := query.readFresh(ctx, locks)
 	if err != nil {

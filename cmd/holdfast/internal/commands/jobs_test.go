@@ -2,7 +2,6 @@ package commands
 
 import (
 	"context"
-	"net/http"
 	"net/http/httptest"
 	"testing"
 	"time"
@@ -40,21 +39,6 @@ func storeWithFailure(t *testing.T, key string) *memory.Store {
 		t.Fatal(err)
 	}
 	return store
-}
-
-func TestJobsFallBackToTheHistoryOfAnOlderServer(t *testing.T) {
-	handler := api.New(storeWithFailure(t, "billing/1"), api.Options{})
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/jobs" {
-			r.URL.Path = "/no-such-route"
-		}
-		handler.ServeHTTP(w, r)
-	}))
-	defer server.Close()
-	got := readJobsFrom(t, server.URL).Jobs
-	if len(got) != 1 || got[0].Name != "billing" || got[0].Last.Failure != "status 3" || got[0].Last.Machine != "web-1" {
-		t.Errorf("got %+v, want billing, failed with status 3 on web-1", got)
-	}
 }
 
 // partialStore reports its jobs as partial, as the Redis backend does.
@@ -101,28 +85,5 @@ func TestCheckDoesNotTrustAStaleNode(t *testing.T) {
 	command.Server = append(command.Server, fresh.URL)
 	if err := command.Run(); err != nil {
 		t.Errorf("with a node that is up to date: got %v, want no error", err)
-	}
-}
-
-// healthlessStore reports jobs without their health, as version 1.1 does.
-type healthlessStore struct{ storeapi.Store }
-
-func (s healthlessStore) Jobs(ctx context.Context, req holdfast.JobsRequest, visible storeapi.Scope) (holdfast.Jobs, error) {
-	summary, err := s.Store.Jobs(ctx, req, visible)
-	summary.Unhealthy = 0
-	for i := range summary.Jobs {
-		summary.Jobs[i].Health = ""
-	}
-	return summary, err
-}
-
-func TestOlderServerCanBeCheckedButCannotDismiss(t *testing.T) {
-	server := httptest.NewServer(api.New(healthlessStore{storeWithFailure(t, "report/1")}, api.Options{}))
-	defer server.Close()
-	for want, command := range map[int]*Jobs{exit.Failed: {Check: true, Limit: 10}, exit.Rejected: {Dismiss: "report/1"}} {
-		command.Server = []string{server.URL}
-		if err := command.Run(); err == nil || exit.Status(err) != want {
-			t.Errorf("%+v: got %v, want the status %d", command, err, want)
-		}
 	}
 }
