@@ -6,7 +6,7 @@ import "context"
 // Such a request has the operation OpPeer, and a JSON object that only the store interprets.
 
 // PeerField is the name of the field that carries the object. A server that accepts OpPeer lists
-// this name in its Holdfast-Fields header. Servers up to 1.1 do not.
+// this name in its Holdfast-Fields header.
 const PeerField = "peer"
 
 // PeerFunc executes the JSON object of an [OpPeer] request, and returns a non-empty JSON object.

@@ -19,9 +19,8 @@ const RedisProcessIDLength = 13
 // such a command can learn in many ways that it succeeded: from a value, a key's existence, another
 // key that its script changed, or a notification. It then relies on the TTL, as it would on Redis.
 //
-// The UID identifies these holds even if a server up to 1.2 forwards the command or the revocation.
-// It continues after RedisOwnerMark with the client's name, a slash, the server's process ID and a
-// counter. The UID of a LOCK command has no such slash.
+// The UID identifies these holds. It continues after RedisOwnerMark with the client's name, a slash,
+// the server's process ID and a counter. The UID of a LOCK command has no such slash.
 func Revocable(uid string) bool {
 	_, rest, _ := strings.Cut(uid, RedisOwnerMark)
 	slash := strings.LastIndexByte(rest, '/')

@@ -11,14 +11,12 @@ import (
 	"time"
 
 	"holdfast"
-	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/wire"
 	"holdfast/internal/wire/messages"
 )
 
 // HTTP paths that only other nodes call. They are not part of the public API.
 const (
-	updatePath   = "/node/update"
 	transactPath = "/node/transact"
 	getMultiPath = "/node/get"
 	revokePath   = "/node/revoke"
@@ -32,7 +30,6 @@ const maxInternalBody = 16 << 20
 // InternalHandlers returns the handlers for requests between nodes, keyed by path.
 func (l LocalLeader) InternalHandlers() map[string]http.HandlerFunc {
 	return map[string]http.HandlerFunc{
-		updatePath:   leaderHandler(l, "updates", l.update),
 		transactPath: leaderHandler(l, "transaction", l.Transact),
 		getMultiPath: leaderHandler(l, "keys", l.GetMulti),
 		revokePath: leaderHandler(l, "revocation", func(ctx context.Context, r revokeRequest) (revokeResponse, error) {
@@ -42,13 +39,6 @@ func (l LocalLeader) InternalHandlers() map[string]http.HandlerFunc {
 		announcePath: l.serveAnnouncement,
 		jobsPath:     l.serveJobs,
 	}
-}
-
-// update serves updatePath. It exists for followers that run release 6b439c89, which send a
-// transaction to this path if the transaction creates no new hold.
-func (l LocalLeader) update(ctx context.Context, updates []storeapi.Update) (bool, error) {
-	t, err := l.Transact(ctx, storeapi.Transaction{Changes: updates, Keep: true})
-	return t.Done, err
 }
 
 // leaderHandler returns an HTTP handler for a request that only the leader can serve. The handler
@@ -72,8 +62,6 @@ func leaderHandler[Q, A any](l LocalLeader, name string, call func(context.Conte
 			writeError(w, err)
 			return
 		}
-		// Use json.Marshal instead of a json.Encoder, which would append a newline. Other nodes
-		// expect a boolean response to be exactly "true" or "false".
 		text, _ := json.Marshal(response)
 		w.Write(text)
 	}
@@ -104,19 +92,12 @@ func (l *nodeClient) post(ctx context.Context, path string, body any) (data []by
 	return data, response.StatusCode, nil
 }
 
-// errNoTransactions means that the leader runs the older release 6b439c89 and has rejected a
-// transaction. That release accepts transactions only after it has raised the table's feature
-// level, which it can do only while every node is reachable.
-var errNoTransactions = errors.New("the leader does not accept transactions yet")
-
 // postJSON calls post and decodes the JSON response into result.
 func (l *nodeClient) postJSON(ctx context.Context, path string, body, result any) error {
 	text, status, err := l.post(ctx, path, body)
 	switch {
 	case err != nil:
 		return err
-	case status == http.StatusNotImplemented && path == transactPath:
-		return errNoTransactions
 	case status != http.StatusOK:
 		apiErr := wire.ReadError(text)
 		apiErr.RetryAfter = time.Second

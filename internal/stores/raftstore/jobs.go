@@ -87,7 +87,7 @@ func (s *Store) fillJobGaps() {
 }
 
 // fetchJobs merges the outcomes that the other nodes know. It reports whether each node has either
-// sent them or has none to send, as is the case for servers up to b654908a.
+// sent them or has none to send, because it keeps no history.
 func (s *Store) fetchJobs(gapEnd time.Time, applied uint64) bool {
 	complete := true
 	for _, node := range s.otherNodes() {

@@ -2,10 +2,7 @@ package raftstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
-
-	"github.com/hashicorp/raft"
 
 	"holdfast"
 	"holdfast/internal/locks/engine"
@@ -31,8 +28,8 @@ func (s *Store) knownLevel() table.Level {
 }
 
 // minClusterLevel returns the feature level that every member can be assumed to support, even if it
-// is unreachable. The oldest release that may run in the same cluster as this one is 6b439c89, so
-// the result is the level of that release.
+// is unreachable. Only some builds before 1.0 lack this level, and a node stops if a member runs
+// one of them; see failIfPeerTooOld.
 func (s *Store) minClusterLevel() table.Level {
 	if s.options.allowLevel0Peers {
 		return 0
@@ -46,7 +43,7 @@ func (s *Store) minClusterLevel() table.Level {
 func (s *Store) failIfPeerTooOld(node string, r peers.Response) {
 	if r.Error == "" && r.Level < s.minClusterLevel() {
 		s.fail(fmt.Errorf("node %s runs an early build of holdfast from before version 1.0, which cannot share a cluster with this version: "+
-			"stop all nodes, and start them all with this version; for a rolling upgrade, see docs/release-notes.md#builds-before-10", node))
+			"stop all nodes, and start them all with this version", node))
 	}
 }
 
@@ -110,17 +107,4 @@ func (o *levelObstacle) err() error {
 		return messages.WeightsUnavailable("every node to be reachable and", o.reason)
 	}
 	return holdfast.Unavailable(nil, "%s", o.reason)
-}
-
-// explainUnknownWeight replaces the error with which a leader up to 1.3 rejects a weight. This node
-// has validated the request, so it is not invalid, and succeeds after the leader's upgrade. All other
-// errors are returned unchanged.
-func explainUnknownWeight(leader raft.ServerAddress, err error) error {
-	e, ok := errors.AsType[*holdfast.Error](err)
-	if !ok || !messages.IsUnknownWeight(e) {
-		return err
-	}
-	id, _ := peers.SplitAddress(leader)
-	obstacle := levelObstacle{table.Level5, fmt.Sprintf("node %s runs an earlier version", id)}
-	return obstacle.err()
 }

@@ -46,8 +46,8 @@ func (l LocalLeader) ServePeer(ctx context.Context, text []byte) ([]byte, error)
 }
 
 // callOnStream sends request over the stream. If it returns errors.ErrUnsupported, nothing was sent
-// and the caller must use HTTP. That happens if the request is too large for a message, if the
-// stream cannot be opened, or if the leader runs a release up to 1.1.
+// and the caller must use HTTP. That happens if the request is too large for a message, or if the
+// stream cannot be opened.
 func (l *nodeClient) callOnStream(ctx context.Context, request streamRequest) (streamResponse, error) {
 	var response streamResponse
 	text, err := json.Marshal(&request)

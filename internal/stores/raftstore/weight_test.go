@@ -85,15 +85,6 @@ func TestFirstWeightsFailPromptlyWhileANodeIsUnreachable(t *testing.T) {
 	})
 }
 
-func TestUnknownWeightAtTheLeaderIsExplained(t *testing.T) {
-	err := explainUnknownWeight("n1@host:3001", holdfast.Invalid(`keys[0]: unknown field "weight"`))
-	wantWeightsUnavailable(t, err, "node n1 runs an earlier version")
-	changed := holdfast.Invalid("%s", table.ChangedWeightMessage(`unknown field "weight"`))
-	if err := explainUnknownWeight("n1@host:3001", changed); err != changed {
-		t.Errorf("got %v, want the leader's error unchanged", err)
-	}
-}
-
 func TestWeightSurvivesRestartAndRestore(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

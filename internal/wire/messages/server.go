@@ -75,11 +75,6 @@ func IsUnknownName(err *holdfast.Error) bool {
 	return err.Code == holdfast.CodeInvalid && strings.HasPrefix(err.Message, unknown)
 }
 
-// IsUnknownWeight reports whether err is the error with which a server up to 1.3 rejects a weight.
-func IsUnknownWeight(err *holdfast.Error) bool {
-	return err.Code == holdfast.CodeInvalid && strings.HasSuffix(err.Message, unknownField+`"weight"`)
-}
-
 const (
 	forbiddenKey = "key "
 	forbiddenUID = "uid "
