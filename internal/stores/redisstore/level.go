@@ -48,8 +48,8 @@ func (s *Store) observeLevel(level int64) {
 }
 
 // isObsoleteLease reports whether a call of the lease script has failed because a server up to 1.3
-// has loaded that script, and the level has been raised since. The servers replace such a script as
-// if Redis had evicted it.
+// has loaded that script, and the level has been raised since. Redis keeps the script even after a
+// full stop of the servers. They replace it as if Redis had evicted it.
 func isObsoleteLease(err error) bool {
 	rejection, ok := rueidis.IsRedisErr(err)
 	return ok && strings.Contains(rejection.Error(), "WRONGTYPE")

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,9 +14,9 @@ import (
 	"holdfast/internal/test/redistest"
 )
 
-// earlierLease returns the lease script of servers up to 1.3, which did not change after 6b439c89.
+// earlierLease returns a lease script that ignores the level, like that of servers up to 1.3.
 func earlierLease() string {
-	return scriptsFrom(withNewer{os.DirFS("testdata/earlier")}, func(source string) string { return source }).lease
+	return newScripts(editing(scriptEdit{"lease", "local level = tonumber(call('GET', P .. 'level') or 0)", "local level = 0"})).lease
 }
 
 // letEarlierServerLoadLease puts the lease script of an earlier server in charge, and returns its SHA-1.
@@ -121,7 +120,7 @@ func TestFirstWeightWaitsForEarlierServers(t *testing.T) {
 	wantEarlierServersLockedOut(t, server)
 }
 
-// After a rolling upgrade, the lease script is still the one that an earlier server has loaded.
+// Even after a full stop, the lease script is still the one that a server up to 1.3 has loaded.
 func TestFirstWeightReplacesEarlierLeaseScript(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)

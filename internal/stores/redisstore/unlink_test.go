@@ -128,10 +128,10 @@ func TestIDsOfLostResponsesAreBounded(t *testing.T) {
 // After a failover, a revocation ends a replayed hold. A late replay of a second response then
 // restores the hold, and its owner uses it. A retry of the revocation must not end it again.
 //
-// An earlier server records its revocation only in u:KEY, so that set must stay while the term is new.
+// A server up to 1.9.3 records its revocation only in u:KEY, so that set must stay while the term is new.
 func TestRetriedRevocationKeepsRestoredHold(t *testing.T) {
 	t.Parallel()
-	unchanged := func(source string) string { return source }
+	earlier := newScripts(editing(scriptEdit{"settle", "if call('HEXISTS', term, mark) == 1 and", "if false and"}))
 	for name, c := range map[string]struct {
 		revoker *scripts
 		grown   bool
@@ -139,8 +139,8 @@ func TestRetriedRevocationKeepsRestoredHold(t *testing.T) {
 	}{
 		"few notes":                   {defaultScripts(), false, true},
 		"grown notes":                 {defaultScripts(), true, true},
-		"few notes, earlier server":   {earlierScripts(unchanged), false, true},
-		"grown notes, earlier server": {earlierScripts(unchanged), true, false},
+		"few notes, earlier server":   {earlier, false, true},
+		"grown notes, earlier server": {earlier, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -1,1 +1,0 @@
-local uid, limits = ARGV[1], readLimits(ARGV[2])
