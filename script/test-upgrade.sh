@@ -5,15 +5,11 @@
 set -eu
 
 commit=$1
-# Version 1.3 is the last release without weights, which the tests of the first weight need.
-before_weights=59b67b0a
 cd "$(dirname "$0")/.."
-for needed in "$commit" "$before_weights"; do
-	if ! git cat-file -e "$needed^{commit}" 2>/dev/null; then
-		echo "test-upgrade: the commit $needed is missing. Use a Git clone with the full history." >&2
-		exit 1
-	fi
-done
+if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
+	echo "test-upgrade: the commit $commit is missing. Use a Git clone with the full history." >&2
+	exit 1
+fi
 
 # A missing program or privilege must fail a test instead of skipping it.
 export HOLDFAST_TEST_ALL=1 CGO_ENABLED=0
@@ -22,10 +18,8 @@ trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
 previous=$work/previous
 
-echo "Building $before_weights, $commit and the working tree"
-mkdir "$previous" "$work/before-weights"
-git archive "$before_weights" | tar -x -C "$work/before-weights"
-go build -C "$work/before-weights" -o bin/holdfast ./cmd/holdfast
+echo "Building $commit and the working tree"
+mkdir "$previous"
 git archive "$commit" | tar -x -C "$previous"
 go build -C "$previous" -o bin/holdfast ./cmd/holdfast
 go test -C "$previous" -c -vet=off -o bin/faults.test ./internal/test/faults # contains the Go agent
@@ -60,5 +54,5 @@ go test -vet=off -run EncodingIsFrozen ./internal/locks/table || status=1
 
 set -- -count=1 -vet=off -v -timeout 30m -args -previous "$previous" -program "$work/holdfast"
 go test ./internal/test/compat "$@" || status=1
-go test ./internal/test/faults -run TestUpgrade "$@" -before-weights "$work/before-weights/bin/holdfast" || status=1
+go test ./internal/test/faults -run TestUpgrade "$@" || status=1
 exit "$status"

@@ -29,8 +29,8 @@ func upgradePrograms(t *testing.T) (older, newer string) {
 	return inPrevious("bin/holdfast"), programToTest(t)
 }
 
-// restartInterval is the pause before each node's restart. A waiting client of version 1.1 treats
-// interruptions that are less than 15 seconds apart as one long outage, and gives up.
+// restartInterval is the pause before each node's restart. It gives the workload time with each mix of
+// versions, and the clients time to reconnect.
 const restartInterval = 20 * time.Second
 
 // TestUpgradeOfCluster upgrades the [Production] deployment and rolls it back, as docs/upgrading.md

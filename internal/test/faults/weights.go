@@ -10,9 +10,6 @@ import (
 // EnableWeights takes and releases a weighted lock, while no fault is active. The first weight
 // raises the feature level, which needs every node. A round with Plan.Weights might otherwise be
 // granted no weight at all.
-//
-// Afterwards, the deployment cannot be rolled back to 1.3. If it runs 1.3 or an earlier release, the
-// error has [holdfast.CodeInvalid].
 func (d *Deployment) EnableWeights(ctx context.Context) error {
 	via := d.Client()
 	defer via.Close()

@@ -22,7 +22,7 @@ type Workload struct {
 	Owners int // owners per group
 
 	// Weights makes some of the shared requests take several permits, and adds a group whose owners
-	// compete for one semaphore; see semaphore.go. Servers up to 1.3 reject weights.
+	// compete for one semaphore; see semaphore.go.
 	Weights bool
 
 	// Part and Parts divide the owners among several processes. Parts is the number of processes,

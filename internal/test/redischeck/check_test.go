@@ -28,7 +28,7 @@ var (
 	only          = flag.String("only", "", "the only deployment to test")
 	leaderChanges = flag.Bool("leader-changes", false, "in two of three rounds, depose the cluster's leader, or interrupt the Redis backend or one of its servers")
 	program       = flag.String("program", "", "the binary to test, or a clone of the repository to build; empty is this clone")
-	previous      = flag.String("previous", "", "the binary of an earlier release, for one node of the cluster")
+	previous      = flag.String("previous", "", "the binary of the previous release, for one node of the cluster")
 )
 
 func TestRealRedisSatisfiesTheModel(t *testing.T) {
@@ -51,7 +51,6 @@ func TestRedisPortIsLinearizable(t *testing.T) {
 			t.Parallel()
 			dir := evidenceDir(t)
 			r := run{t: t, dir: dir, servers: start(site{t: t, dir: dir, program: binary}), cluster: name == "cluster-3"}
-			r.model.revokes = r.cluster && *previous != ""
 			r.checkHistories()
 		})
 	}
@@ -99,7 +98,7 @@ func (r *run) checkHistories() {
 	r.t.Log("seed", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	checkConfirmed := func() {}
-	if !r.model.strict && !r.model.revokes {
+	if !r.model.strict {
 		checkConfirmed = r.startConfirmingClients(seed)
 	}
 	n := 0
@@ -126,10 +125,6 @@ func (r *run) leadership() leadership {
 // other round, the clients of all histories share one connection per server.
 func (r *run) round(n int, rng *rand.Rand, depose bool) {
 	before, servers := r.leadership(), r.servers
-	if depose {
-		// Version 1.1 retries its own clients' commands incorrectly during a leader change.
-		servers = slices.DeleteFunc(slices.Clone(servers), func(s *server) bool { return s.previous })
-	}
 	var shared *sharedPipelines
 	if n%2 == 1 {
 		shared = new(sharedPipelines)
@@ -170,7 +165,6 @@ func (r *run) round(n int, rng *rand.Rand, depose bool) {
 }
 
 // count adds the operations of h to the totals, and fails the test if contention has failed one.
-// Version 1.1 has that fault, so it is tolerated in a mixed cluster.
 func (r *run) count(h *history) {
 	for _, recorded := range h.operations {
 		op := recorded.Input.(operation)
@@ -178,7 +172,7 @@ func (r *run) count(h *history) {
 		if op.failed() {
 			r.failures++
 		}
-		if op.reply == contended && *previous == "" {
+		if op.reply == contended {
 			r.t.Errorf("%s %v, want no failure from contention; see %s", h.prefix, op, r.dir)
 		}
 	}

@@ -46,7 +46,7 @@ func (h *history) runClient(client int, rng *rand.Rand, servers []*server) {
 		}
 		c := &connection{pipeline: conn, number: client*connectionsPerClient + n}
 		for healthy := true; healthy && turns > 0; turns-- {
-			healthy = h.record(c, h.workload.next(rng, !s.previous && h.shared == nil))
+			healthy = h.record(c, h.workload.next(rng, h.shared == nil))
 		}
 		if h.shared == nil {
 			conn.close()

@@ -66,8 +66,7 @@ type state struct {
 
 // model specifies real Redis if strict is set, and Holdfast otherwise.
 type model struct {
-	strict  bool
-	revokes bool // a key may vanish if its creator got no reply, as with servers up to 1.2
+	strict bool
 }
 
 func (m model) porcupine() porcupine.Model {
@@ -234,7 +233,6 @@ func (m model) commit(s state, op operation) (next []state) {
 		if x.written[i] {
 			k.write(x.values[i])
 		}
-		k.undelivered = k.undelivered || m.revokes && c.created[i] && op.reply == unknown
 	}
 	return append(next, s)
 }
@@ -264,7 +262,6 @@ func (m model) loseAttempt(s state, op operation) []state {
 		}
 		if c.created[i] || c.deleted[i] && !creates {
 			k.attempted |= me
-			k.undelivered = k.undelivered || m.revokes && creates
 		}
 	}
 	return []state{s}

@@ -24,7 +24,6 @@ import (
 type server struct {
 	*faults.Process
 	redis, url string
-	previous   bool              // it runs the binary given with -previous
 	tls        *tls.Config       // for its clients; nil without TLS
 	backend    *redistest.Server // nil unless it uses the Redis backend
 }
@@ -92,7 +91,7 @@ func (s site) start(name string, args ...string) *server {
 	if s.tls != nil {
 		scheme, args = "https://", append(args, "--tls-cert", "server.pem", "--tls-key", "server-key.pem")
 	}
-	started := &server{redis: freeport.Address(s.t), tls: s.tls, url: scheme + net.JoinHostPort("127.0.0.1", port), previous: s.program == *previous}
+	started := &server{redis: freeport.Address(s.t), tls: s.tls, url: scheme + net.JoinHostPort("127.0.0.1", port)}
 	args = append([]string{"serve", "-H", "127.0.0.1", "-p", port, "--redis-listen", started.redis}, args...)
 	started.Process = &faults.Process{Name: name, Dir: s.dir, Ready: started.ready, Command: func() *exec.Cmd {
 		command := exec.Command(s.program, args...)
