@@ -25,7 +25,7 @@ func TestBadWeightsAreInvalid(t *testing.T) {
 	}
 }
 
-// Servers up to 1.3 reject any weight, so a weight of 1 must not reach them.
+// A weight of 1 is the default, so it must neither be stored nor raise the feature level.
 func TestWeightOfOneIsRemoved(t *testing.T) {
 	one, none := Ask{Key: "k", Mode: Shared, Weight: 1, Limit: 4}, Ask{Key: "k", Mode: Shared, Limit: 4}
 	all := Ask{Key: "l", Mode: Shared, Weight: 4, Limit: 4}

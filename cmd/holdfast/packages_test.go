@@ -87,7 +87,7 @@ later() {
 }
 git init -q .
 echo 1.0.0 >VERSION
-earlier=0.0.0+ad794952 # from 7561f031 and before
+earlier=0.0.0+ad794952 # as in builds before 1.0
 commit; later ffffff0
 commit; later 0000001
 later 0000001-dirty

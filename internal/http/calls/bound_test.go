@@ -122,8 +122,8 @@ func TestRenewalThroughAnotherServerKeepsBoundHold(t *testing.T) {
 	}
 }
 
-// A leader of an earlier release reports neither Heard nor Due. A zero Heard must not be mistaken
-// for a renewal that has just happened.
+// A leader that has just stepped down reports neither Heard nor Due. A zero Heard must not be
+// mistaken for a renewal that has just happened.
 func TestBoundHoldIsReleasedIfTheLeaderReportsNoRenewals(t *testing.T) {
 	withReaders(t, 1, func(t *testing.T, r *Runner, c *Connection, store *holderCounter) {
 		r.bound.service = withoutRenewalTimes{store}
@@ -135,7 +135,7 @@ func TestBoundHoldIsReleasedIfTheLeaderReportsNoRenewals(t *testing.T) {
 	})
 }
 
-// withoutRenewalTimes reports holders as a leader of an earlier release does.
+// withoutRenewalTimes reports holders as a leader without a lease clock does.
 type withoutRenewalTimes struct{ storeapi.Store }
 
 func (s withoutRenewalTimes) GetLimited(ctx context.Context, key string, limit int) (holdfast.Lock, error) {

@@ -57,8 +57,7 @@ func (w Withdrawal) applyTo(ctx context.Context, r *Registry) (undone, uncertain
 // Both results can be true, because a client may have sent the same request to several servers.
 type announcement struct {
 	Withdrawal
-	// Uncertain is true in the message that asks whether the request may have left a hold. Servers
-	// built from commit 7561f031 or earlier ignore this field.
+	// Uncertain is true in the message that asks whether the request may have left a hold.
 	Uncertain bool `json:"uncertain,omitempty"`
 }
 

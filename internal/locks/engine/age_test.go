@@ -35,7 +35,7 @@ func TestAgesSurviveNewLeaseClock(t *testing.T) {
 	})
 }
 
-// Tables of servers up to 3fbb833 do not say when a hold was granted, or a request queued.
+// Tables of some builds before 1.0 do not say when a hold was granted, or a request queued.
 func TestUnknownTimesAreNotExact(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t)

@@ -12,10 +12,8 @@ import (
 
 // Force releases the holds that req selects, in batches if there are many.
 //
-// A forced release must have the same effect on every node, including nodes that run older
-// releases. Force therefore does not use the table's Force command. It proposes Expire commands,
-// which list the exact holds to end, and sets their Forced flag. An older node that does not know
-// the flag ends the same holds, but reports them as expired.
+// It proposes Expire commands, which list the exact holds to end, and sets their Forced flag. The
+// table's Force command remains only for the logs of builds before 1.0.
 func (s *Service) Force(ctx context.Context, req holdfast.ForceRequest) ([]holdfast.Released, error) {
 	req, err := req.Normal()
 	if err == nil {

@@ -42,7 +42,7 @@ func (d *details) addTo(p *table.HistoryRecord) {
 	p.Exp, p.TwoClocks = time.Duration(d.exp)*time.Millisecond, d.twoClocks == 1
 }
 
-// mergeDetails converts records from an older file format. Files written up to commit 6b439c89
+// mergeDetails converts records from an older file format. Files of some builds before 1.0
 // store the details of a key's records in a separate list. That list has one entry per record,
 // which is three zeros if the record has no details.
 //

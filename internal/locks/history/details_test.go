@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/locks/table"
 )
 
-// Files up to 6b439c89 have the details of the records in separate parts, and those up to 7561f031 have none.
+// Files of builds before 1.0 have the details of the records in separate parts, or have none.
 func TestDetailsInEarlierFiles(t *testing.T) {
 	r := newRecorder(t, 0)
 	r.command(table.Outcome{History: []table.HistoryRecord{

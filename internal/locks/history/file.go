@@ -27,12 +27,12 @@ import (
 //	key        key, dropped, records
 //	group      prefix, dropped
 //	details    key, and the details of its records. It precedes that key's part, and occurs
-//	           only in some files written up to commit 6b439c89.
+//	           only in the files of some builds before 1.0.
 //	run        key, and the record of one hold in the ledger of jobs
-//	gaps       the ledger's Gaps.Missed and Gaps.Evicted. Files written up to commit b654908a
+//	gaps       the ledger's Gaps.Missed and Gaps.Evicted. Files of releases up to 1.0
 //	           have no ledger.
 //	head       applied, fileCoverage.partialUpTo, fileCoverage.time, since, waits.since, and
-//	           deadlocks.dropped, which files written up to commit ab2d4f92 lack
+//	           deadlocks.dropped, which the files of some builds before 1.0 lack
 //
 // A reader skips unknown kinds and unknown trailing fields.
 const magic = "HFHIST\x00\x01"
@@ -177,7 +177,7 @@ func (m *Memory) read(file []byte, saved *savedLedger) error {
 			m.deadlocks.records, m.deadlocks.n = in.records(true)
 		case partHour:
 			m.waits.read(&in)
-			// Skip an invalid hour: servers up to commit 7561f031 could write negative sums.
+			// Skip an invalid hour: some builds before 1.0 could write negative sums.
 			continue
 		case partGroup:
 			prefix := in.text()

@@ -210,7 +210,7 @@ func TestHistoryWithoutLocksIsNotDamaged(t *testing.T) {
 	}
 }
 
-// Earlier versions have written hours with negative sums.
+// Builds before 1.0 have written hours with negative sums.
 func TestUnreadableHourIsLeftOut(t *testing.T) {
 	r := newRecorder(t, 0)
 	r.unlocked("deploy/a", "a")
@@ -229,7 +229,7 @@ func TestUnreadableHourIsLeftOut(t *testing.T) {
 }
 
 // Deadlocks are evicted independently of keys. The response says since when they are complete, even
-// after a restart. A file written by commit ab2d4f92 lacks that time, so the oldest remaining
+// after a restart. A file of a build before 1.0 lacks that time, so the oldest remaining
 // deadlock is used.
 func TestDeadlocksAreCompleteSince(t *testing.T) {
 	r := newRecorder(t, 1<<16)
@@ -269,6 +269,6 @@ func TestDeadlocksAreCompleteSince(t *testing.T) {
 	again.readHead(&reader{rest: head})
 	oldest := want.Deadlocks[len(want.Deadlocks)-1].Time
 	if got := again.read(all, nil); !got.DeadlocksSince.Equal(oldest) {
-		t.Errorf("after a file of ab2d4f92 since %v, want the first deadlock, at %v", got.DeadlocksSince, oldest)
+		t.Errorf("after a file without that time, since %v, want the first deadlock, at %v", got.DeadlocksSince, oldest)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"holdfast"
 )
 
-// A node of an earlier release must not join the restored cluster, because its renewals would not
+// A node of version 1.0 must not join the restored cluster, because its renewals would not
 // remove the checkpoint.
 func TestBackupIsReadableAtLevel3AndRestoresLevel4(t *testing.T) {
 	locks := New(0)

@@ -42,7 +42,7 @@ func TestDurationsWhenClockIsSet(t *testing.T) {
 		"another leader, whose clock is behind": {
 			[]command{{1, begin, 0, lock("a")}, {2, begin + 100 - hour, 0, lock("b")}, {2, begin + 600 - hour, 0, unlock}}, begin + 99 - hour, 500, true,
 		},
-		"a leader of an earlier version, which sends no clock": {
+		"a leader before 1.0, which logged no clock": {
 			[]command{{0, begin, 0, lock("a")}, {0, begin + 100, 0, lock("b")}, {0, begin - 600, 0, unlock}}, begin, 0, false,
 		},
 	} {

@@ -69,7 +69,7 @@ func TestUnknownLevelIsRejected(t *testing.T) {
 	}
 }
 
-// Releases that predate levels accept only these magic bytes. They must read snapshots at level 0
+// Builds before 1.0 that lack levels accept only these magic bytes. They must read snapshots at level 0
 // and reject all others.
 func TestSnapshotNamesItsLevel(t *testing.T) {
 	table := New(0)
@@ -161,7 +161,7 @@ func FuzzReadCommand(f *testing.F) {
 	})
 }
 
-// Nodes of an older version skip the field Forced, and apply an expiry. The table must be the same on both, in any state.
+// Some builds before 1.0 skip the field Forced, and apply an expiry. The table must be the same on both, in any state.
 func TestForcedExpiryChangesTheTableLikeAnExpiry(t *testing.T) {
 	shared := []holdfast.Ask{{Key: "x", Mode: holdfast.Shared}}
 	limited := []holdfast.Ask{{Key: "x", Mode: holdfast.Shared, Limit: 2}}

@@ -66,7 +66,7 @@ func WriteFile(path string, b []byte) error {
 //
 // If the process is killed during a call, the next call removes the temporary file that was left.
 func Replace(path string, write func(io.Writer) error) error {
-	// Remove temporary files left by releases up to commit 7561f031, which used numbered names.
+	// Remove temporary files left by some builds before 1.0, which used numbered names.
 	unfinished, _ := filepath.Glob(path + ".[0-9]*")
 	for _, name := range unfinished {
 		os.Remove(name)

@@ -88,7 +88,7 @@ func TestExpireOnlyWithoutAnEnd(t *testing.T) {
 		TTL owners               → 30`)
 }
 
-// Servers that do not know a mark give an end to a lock that has become endless, and keep its note.
+// Some builds before 1.0 stored a TTL without removing the no-TTL mark from the note.
 func TestEndFromEarlierServerCounts(t *testing.T) {
 	store := newMemory(t)
 	c := dial(t, serve(t, store, Options{}))

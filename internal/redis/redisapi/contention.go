@@ -34,8 +34,8 @@ const (
 	maxPriorityKeys = 16                     // keys for which one command requests priority
 
 	// priorityChannel is the prefix of the internal channels that carry requests for priority. The
-	// rest of the name is a lock name, and the message is a duration. Servers up to version 1.1
-	// take it for the push channel of a list that cannot exist, so their subscribers never see it.
+	// rest of the name is a lock name, and the message is a duration. The name is the push channel
+	// of a list that cannot exist.
 	priorityChannel = pushChannel + "\x00priority:"
 )
 

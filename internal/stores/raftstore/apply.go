@@ -79,7 +79,7 @@ func (m stateMachine) Apply(entry *raft.Log) any {
 }
 
 // appendTime returns when the leader appended entry, in Unix milliseconds, or zero if that is
-// unknown. Releases up to commit ab2d4f92 did not store [table.Command.Time], so Apply uses the
+// unknown. Some builds before 1.0 did not store [table.Command.Time], so Apply uses the
 // append time for their entries.
 func appendTime(entry *raft.Log) int64 {
 	if entry.AppendedAt.IsZero() {

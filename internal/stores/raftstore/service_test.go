@@ -101,7 +101,7 @@ func TestServerStartsWithoutRoomForItsName(t *testing.T) {
 	}
 }
 
-// Clusters of servers up to 6b439c89 have names without a second part.
+// Clusters created by some builds before 1.0 have names without a second part.
 func TestEarlierClusterIsTheNameOfItsService(t *testing.T) {
 	name, err := new(disk.Disk).Service(&disk.Identity{Cluster: "QWERTYUIOPASDFGH", ID: "a"})
 	if err != nil || name != "QWERTYUIOPASDFGH" {

@@ -36,7 +36,7 @@ func (s *Store) OnAnnouncement(handler func(ctx context.Context, message []byte)
 	return true
 }
 
-// Announce implements [storeapi.Store]. Some builds before 1.0 do not receive announcements.
+// Announce implements [storeapi.Store].
 func (s *Store) Announce(ctx context.Context, message []byte) bool {
 	a := &s.announcements
 	responses := make(chan bool, 1024)

@@ -305,7 +305,7 @@ func TestShortenedTTLDoesNotUndoExtension(t *testing.T) {
 	})
 }
 
-// A server of cb1e71aa replays updates without their numbers, and one of them may be a later renewal.
+// A build before 1.0 replays updates without their numbers, and one of them may be a later renewal.
 func TestTTLIsNotShortenedBesideEarlierRelease(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
@@ -534,7 +534,7 @@ func TestVersionOfTransactionIsNotGrantedAgain(t *testing.T) {
 	}
 }
 
-// A server of cb1e71aa opens the term as soon as every member of `present` has finished its replay.
+// A build before 1.0 opens the term as soon as every member of `present` has finished its replay.
 func TestEarlierReleaseHasToObserveThePause(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)

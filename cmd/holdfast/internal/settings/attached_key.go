@@ -10,7 +10,7 @@ import (
 var attachedKey = regexp.MustCompile(`^-[nq]*k(=|ey=)(.+)`)
 
 // AttachedKeyWarning returns a warning if one of args makes "=" part of a key, and "" otherwise.
-// Callers must not correct the key, because older binaries on other machines still lock it.
+// Callers must not correct the key, because other machines with the same command line still lock it.
 func AttachedKeyWarning(args []string) string {
 	for _, arg := range args {
 		if arg == "--" {

@@ -128,7 +128,8 @@ func shorten(req *raft.AppendEntriesRequest) {
 
 // HasLaterTerm reports whether a Raft message refers to an entry whose term is later than the
 // sender's term. No legitimate leader has such an entry, so the sender must be a deposed leader.
-// Only older releases send such messages, because they lack the check in maySend.
+// The check in maySend prevents such messages. This one keeps them out of the log if the sender
+// lacks that check, as some builds before 1.0 do.
 func HasLaterTerm(command any) bool {
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:

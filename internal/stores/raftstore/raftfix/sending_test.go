@@ -103,7 +103,7 @@ func TestNodeThatDoesNotLeadSendsNoHeartbeats(t *testing.T) {
 	})
 }
 
-// A deposed leader of an earlier version may send entries of two logs in one message.
+// Without maySend, a deposed leader may send entries of two logs in one message.
 func TestEntriesOfLaterTermThanLeaderAreRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		command any

@@ -58,8 +58,8 @@ if ARGV[4] ~= '0' then
 end
 local done = sweep(tonumber(ARGV[6]))
 if ARGV[7] == '1' then done = done + age(tonumber(ARGV[6])) end
--- Versions up to 3fbb833 do not pass over waiters for the sake of outer holds. So some requests are
--- evaluated again that a server of such a version may have left waiting.
+-- Some builds before 1.0 did not let a request overtake waiters for the sake of its outer holds.
+-- Reevaluate a sample of the requests that such a server may have left waiting.
 for _, member in ipairs(call('ZRANDMEMBER', P .. 'inner', 16)) do
   local w = innerWaiter(member)
   if w then addCandidate(w) else call('ZREM', P .. 'inner', member) end
