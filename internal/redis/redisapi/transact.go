@@ -68,9 +68,7 @@ func (tx *txn) changeHeld(entries []*entry) error {
 	if slices.ContainsFunc(entries, (*entry).hasNewOwner) {
 		ctx = tx.lockCtx
 	}
-	// Owner is set only for compatibility. The transaction acquires nothing and so needs no owner,
-	// but a leader built from commit 6b439c89 rejects a transaction without one.
-	done, err := tx.server.service.Transact(tx.withRetryPolicy(ctx), storeapi.Transaction{Owner: tx.newUID(), Changes: lists.Map(entries, (*entry).update), Keep: ctx == tx.ctx})
+	done, err := tx.server.service.Transact(tx.withRetryPolicy(ctx), storeapi.Transaction{Changes: lists.Map(entries, (*entry).update), Keep: ctx == tx.ctx})
 	if err == nil && !done.Done {
 		return errChanged
 	}
