@@ -50,7 +50,7 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-// A server of an earlier version does not know the path.
+// A server does not know the path if the client's URL has a wrong prefix.
 func TestServerWithoutHistory(t *testing.T) {
 	locks, _ := answering(t, http.StatusNotFound, `{"error":"not_found","message":"path: no such path"}`)
 	_, err := locks.History(t.Context(), holdfast.HistoryRequest{})

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"holdfast"
 	"holdfast/client/internal/clock"
 	"holdfast/client/internal/rpc"
 	"holdfast/internal/locks/jobs"
@@ -21,7 +20,7 @@ const rememberedRuns = 64
 // scheduledRun is the response to GET /schedule.
 type scheduledRun struct {
 	Time                  time.Time
-	Zone                  string // empty if the server is older than 1.9
+	Zone                  string
 	Key, Running, Note    string
 	SupersededBy          []string
 	Age, Left, Next, Done time.Duration
@@ -33,7 +32,7 @@ type scheduledRun struct {
 // machine does not know the zone, or has other rules for it that would change the time of day.
 func (r scheduledRun) timeInZone() time.Time {
 	zone, err := time.LoadLocation(r.Zone)
-	if err != nil || r.Zone == "" {
+	if err != nil {
 		return r.Time
 	}
 	_, serverOffset := r.Time.Zone()
@@ -73,10 +72,7 @@ func (t *runTracker) settle(run scheduledRun) { delete(t.pending, run.Key) }
 func (t *runTracker) resolve(ctx context.Context) (scheduledRun, error) {
 	requested := clock.Now()
 	call := &rpc.Call{Method: http.MethodGet, Path: "schedule", ResponseField: "superseded_by", Query: t.query, Timeout: -1}
-	body, err := t.client.caller.DoAtNewer(ctx, call)
-	if holdfast.ErrorCode(err) == holdfast.CodeNotFound {
-		err = &holdfast.Error{Code: holdfast.CodeNotFound, Message: "a schedule needs servers of version 1.8 or later: upgrade them", Cause: err}
-	}
+	body, err := t.client.caller.Do(ctx, call)
 	if err != nil {
 		return scheduledRun{}, err
 	}

@@ -19,7 +19,7 @@ func runInApril(zoneField string, left int) line {
 }
 
 func TestScheduledTimeKeepsItsOffsetIfTheZoneIsUnusable(t *testing.T) {
-	for _, zoneField := range []string{``, `"zone":"Mars/Olympus",`, `"zone":"Asia/Tokyo",`} {
+	for _, zoneField := range []string{`"zone":"Mars/Olympus",`, `"zone":"Asia/Tokyo",`} {
 		run := runInApril(zoneField, 1000)
 		isRunning := line{status: 200, body: `{"tokens":[{"key":"r","version":6}],"exp":1000}`}
 		lines := []line{run, isRunning, isFree, run, isFree, isGranted, isFree, isRefused}

@@ -51,7 +51,7 @@ func failureFromResponse(server *url.URL, call *Call, response *http.Response, b
 }
 
 // awaitsWeights reports whether the service cannot grant its first weighted lock yet, because a node
-// is down or runs an earlier version.
+// is down or has yet to confirm the level.
 func (f *failure) awaitsWeights() bool {
 	return messages.IsWeightsUnavailable(f.Error)
 }
@@ -74,7 +74,7 @@ func failureFromStatus(server *url.URL, status int, retryAfter int64, body []byt
 	denied := status == http.StatusUnauthorized || status == http.StatusBadRequest && messages.IsTLSRequired(e)
 	failed := &failure{Error: e, retry: e.Busy || status >= http.StatusInternalServerError || denied, accessDenied: denied}
 	if failed.awaitsWeights() {
-		// The server is healthy, and the others would respond in the same way or not know weights.
+		// The server is healthy, and the others would respond in the same way.
 		failed.allServers, failed.excused = true, true
 	}
 	return failed.withRetryAfter(retryAfter)
