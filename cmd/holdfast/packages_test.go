@@ -96,6 +96,8 @@ later v1.2.0
 later v1.2.0-9-gfffffff
 later v1.2.0-10-g0000000
 later v1.2.1
+later v1.9.5
+later v1.10.0
 git clone -q --depth 1 "file://$PWD" shallow && cp VERSION shallow && cd shallow
 ! sh "$SCRIPT" 0000000 2>&1
 `)
