@@ -185,7 +185,7 @@ func TestReleaseNamesTheValue(t *testing.T) {
 		c.expect("SET job me NX PX 30000", "+OK")
 		store.last = storeapi.Transaction{}
 		c.do(release)
-		if len(store.last.Changes) != 1 || store.last.Changes[0].Note != "me" || !store.last.Changes[0].Release {
+		if len(store.last.Changes) != 1 || store.last.Changes[0].Note != "me" || !store.last.Changes[0].Release || store.last.Owner == "" {
 			t.Errorf("%s: the update is %+v", release, store.last)
 		}
 		c.expect("EXISTS job", "0")

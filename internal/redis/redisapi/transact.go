@@ -68,7 +68,8 @@ func (tx *txn) changeHeld(entries []*entry) error {
 	if slices.ContainsFunc(entries, (*entry).hasNewOwner) {
 		ctx = tx.lockCtx
 	}
-	done, err := tx.server.service.Transact(tx.withRetryPolicy(ctx), storeapi.Transaction{Changes: lists.Map(entries, (*entry).update), Keep: ctx == tx.ctx})
+	// The transaction acquires nothing, but its Owner is part of the logged command.
+	done, err := tx.server.service.Transact(tx.withRetryPolicy(ctx), storeapi.Transaction{Owner: tx.newUID(), Changes: lists.Map(entries, (*entry).update), Keep: ctx == tx.ctx})
 	if err == nil && !done.Done {
 		return errChanged
 	}
