@@ -76,13 +76,13 @@ suite("platforms", { timeout: 2 * patience }, () => {
 
   const nodeIn = (modules) => join(modules, packages["Node 26"].replace(/@.*/, ""), "bin/node");
 
-  for (const name of ["Node 22", "Node 24"]) {
-    withInstalled(name, `${name}, beside undici 8`, async (t, modules) => {
+  for (const [name, undici, SET_AGENT] of [["Node 22", 8, ""], ["Node 24", 8, ""], ["Node 26", 6, "1"]]) {
+    withInstalled(name, `${name}, beside undici ${undici}`, async (t, modules) => {
       // The client passes its own agent to fetch if the URL has a host name or uses TLS.
       const { token, file } = newToken(t, "=list"); // without one, a server on localhost rejects other host names
       const url = (await serve(t, "--auth-file", file)).url.replace("127.0.0.1", "locks.test");
       const secure = newCertificate(t);
-      const env = { HOLDFAST_TOKEN: token, NODE_EXTRA_CA_CERTS: join(secure[1], "../ca.pem") };
+      const env = { SET_AGENT, HOLDFAST_TOKEN: token, NODE_EXTRA_CA_CERTS: join(secure[1], "../ca.pem") };
       for (const server of [url, (await serve(t, "--auth-file", file, ...secure)).url]) {
         assert.equal(await run(nodeIn(modules), ["undici.mjs", server, join(modules, "undici")], env), "report\n");
       }

@@ -16,7 +16,7 @@ export const packages = {
   "Node 20.0": `${node}@20.0.0`, // which has no WebSocket for the client
   "Node 22": `${node}@22.24.0 undici@8.14.1`, // whose fetch, like that of 24.16, rejects the agents of undici 8
   "Node 24": `${node}@24.16.0 undici@8.14.1`,
-  "Node 26": `${node}@26.15.1`,
+  "Node 26": `${node}@26.15.1 undici@6.29.2`, // whose fetch rejects the agents of undici 6
   "npm 10": "npm@10.9.11",
   "npm 12": "npm@12.2.3", // which runs in Node 26
 };
