@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from http.client import HTTPConnection
 
-from holdfast_lock import AsyncClient
+from holdfast_lock import AsyncClient, Client
+from holdfast_lock._request import new_uid
 
 from .harness import TestCase, eventually
 
@@ -47,3 +48,9 @@ class StandbyTest(TestCase):
         self.locks.unlock(request.result(60))
         for standby in standbys:
             self.assertIsInstance(standby.exception(60), Elected)
+
+    def test_candidate_may_have_the_longest_uid_prefix(self):
+        for room in 0, 5, 6:
+            size = 256 - room - len(new_uid("é").encode())
+            locks = Client(self.server.url, uid_prefix="é" + "x" * size)
+            self.assertRaises(Elected, locks.lead, "scheduler", resign)
