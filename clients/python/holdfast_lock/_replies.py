@@ -27,7 +27,7 @@ _LINK = {"key": str, "uid": str}
 # The shapes of successful responses other than grants, by a call's operation
 # or HTTP route.
 _SUCCESSES: dict[str, Any] = {
-    "extend": {"tokens": [_TOKEN], "lost": list},
+    "extend": {"tokens": [_TOKEN], "lost": [_TOKEN]},
     "unlock": {"unlocked": [str]},
     "check": {"locked": bool},
     "GET locks": {"locks": [_LOCK]},
@@ -148,8 +148,10 @@ def _is_success(reply: Reply, route: str, call: Reply) -> bool:
     if route not in _SUCCESSES or not _has_shape(reply, _SUCCESSES[route]):
         return False
     if route == "extend" and call.get("tokens"):
+        # A server lists each token of the call as either renewed or lost.
         named = {(t["key"], t["version"]) for t in call["tokens"]}
-        return named >= {(t["key"], t["version"]) for t in reply["tokens"]}
+        listed = reply["tokens"] + reply["lost"]
+        return named == {(t["key"], t["version"]) for t in listed}
     return True
 
 

@@ -101,7 +101,11 @@ class ResponseTest(GatewayCase):
         grant = self.locks.lock("report", exp=60)
         self.addCleanup(self.locks.unlock, grant)
         earlier = [{"key": "report", "version": grant.version - 1}]
-        for body in *NEAR_GRANTS, {"tokens": earlier, "lost": []}:
+        near_renewals = [
+            {"tokens": tokens, "lost": lost}
+            for tokens, lost in [(earlier, []), ([], earlier), ([], [])]
+        ]
+        for body in *NEAR_GRANTS, *near_renewals:
             gateway = self.gateway(at("/extend", page(200, body)))
             with self.subTest(body):
                 with self.assertRaisesRegex(Unavailable, FOREIGN):
@@ -109,6 +113,7 @@ class ResponseTest(GatewayCase):
 
     def test_lock_survives_foreign_responses_to_renewals(self):
         responses = [page(200, {"tokens": []}), page(200, {"tokens": [1]})]
+        responses.append(page(200, {"tokens": [], "lost": []}))
         gateway = self.gateway(first(responses, lambda r: r.path == "/extend"))
         with Client(gateway.url).hold("renewed", exp=60) as held:
             granted = held._lease.extended
