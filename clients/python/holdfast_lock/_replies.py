@@ -148,8 +148,9 @@ def _is_success(reply: Reply, route: str, call: Reply) -> bool:
     if route not in _SUCCESSES or not _has_shape(reply, _SUCCESSES[route]):
         return False
     if route == "extend" and call.get("tokens"):
-        # A server lists each token of the call as either renewed or lost.
-        named = {(t["key"], t["version"]) for t in call["tokens"]}
+        # A server lists each token of the call as either renewed or lost. It
+        # also accepts a version as a string of digits.
+        named = {(t["key"], int(t["version"])) for t in call["tokens"]}
         listed = reply["tokens"] + reply["lost"]
         return named == {(t["key"], t["version"]) for t in listed}
     return True

@@ -4,9 +4,12 @@ import asyncio
 import dataclasses
 import threading
 import unittest
+from datetime import timedelta
 from unittest import mock
 
-from holdfast_lock import AsyncClient, Error, Locked, Lost, _clock, _flows
+from holdfast_lock import (
+    AsyncClient, Error, Grant, Locked, Lost, Token, _clock, _flows,
+)
 
 from .harness import TestCase, extend_soon
 
@@ -27,6 +30,16 @@ class CallsTest(TestCase):
         self.assertGreater(self.locks.get("a").holders[0].exp, 500)
         with self.locks.hold("b") as held:
             self.assertEqual(self.locks.extend(held), held.tokens)
+
+    def test_grant_that_the_program_has_rebuilt_is_renewed(self):
+        grant = self.locks.lock("a", exp=60)
+        self.addCleanup(self.locks.unlock, grant)
+        as_text = (Token("a", str(grant.version)),)
+        for tokens, exp in (as_text, 60), (grant.tokens, timedelta(hours=1)):
+            with self.subTest(exp):
+                renewed = self.locks.extend(Grant(grant.uid, tokens, exp))
+                self.assertEqual(renewed, grant.tokens)
+        self.assertGreater(self.locks.get("a").holders[0].exp, 3000)
 
     def test_default_renewal_restarts_the_ttl_and_lasts_at_least_10_s(self):
         def in_task(grant):
