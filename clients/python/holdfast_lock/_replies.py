@@ -24,9 +24,9 @@ _TOKEN = {"key": str, "version": int}
 _LOCK = {"key": str, "holders": list, "waiters": list}
 _LINK = {"key": str, "uid": str}
 
-# The shapes of successful responses other than grants, by a call's operation
-# or HTTP route.
+# The shapes of successful responses, by a call's operation or HTTP route.
 _SUCCESSES: dict[str, Any] = {
+    "lock": {"tokens": [_TOKEN]},
     "extend": {"tokens": [_TOKEN], "lost": [_TOKEN]},
     "unlock": {"unlocked": [str]},
     "check": {"locked": bool},
@@ -143,10 +143,11 @@ def _json_object(response: Response) -> Reply | None:
 def _is_success(reply: Reply, route: str, call: Reply) -> bool:
     """Returns whether `reply` is a lock server's response to a successful
     `call`."""
-    if route == "lock":
-        return _is_grant(reply, call)
     if route not in _SUCCESSES or not _has_shape(reply, _SUCCESSES[route]):
         return False
+    if route == "lock":
+        granted = {token["key"] for token in reply["tokens"]}
+        return bool(granted) and granted == {k["key"] for k in call["keys"]}
     if route == "extend" and call.get("tokens"):
         # A server lists each token of the call as either renewed or lost. It
         # also accepts a version as a string of digits.
@@ -154,19 +155,6 @@ def _is_success(reply: Reply, route: str, call: Reply) -> bool:
         listed = reply["tokens"] + reply["lost"]
         return named == {(t["key"], t["version"]) for t in listed}
     return True
-
-
-def _is_grant(reply: Reply, call: Reply) -> bool:
-    """Returns whether `reply` has a token for each key of a lock request."""
-    granted = set()
-    try:
-        for token in reply["tokens"]:
-            if type(token["version"]) is not int:
-                return False
-            granted.add(token["key"])
-    except (KeyError, TypeError):
-        return False
-    return bool(granted) and granted == {key["key"] for key in call["keys"]}
 
 
 def _has_shape(value: Any, shape: Any) -> bool:
