@@ -166,7 +166,7 @@ print(counts[-1] - counts[0])
         self.assertEqual((result.stdout, result.stderr), ("0\n", ""))
 
     @needs("gevent")
-    def test_watching_leaks_no_files_if_gevent_leaves_threads_unpatched(self):
+    def test_watching_needs_no_files_if_gevent_leaves_threads_unpatched(self):
         result = self.run_program(
             """
 from gevent import monkey
@@ -174,23 +174,20 @@ monkey.patch_all(thread=False)
 import os, time
 from holdfast_lock import Client, _background, _registry
 keeper = _registry.service_of(Client()._settings).keeper
-keeper._serving, checks = True, []
+keeper._serving, counts = True, []
 def check_once():
     keeper._round += 1  # ends the thread after its sleep
     return 0.001
 keeper._notify_expired = check_once
 def watch():
     keeper._watch_expiry(keeper._round)
-    checks.append(True)
-def files_after_thread():
-    _background.start_thread(watch)
-    while not checks:
-        time.sleep(0.01)
-    checks.clear()
-    return len(os.listdir("/dev/fd"))
+    counts.append(len(os.listdir("/dev/fd")))
 time.sleep(0.01)  # creates the main thread's event loop
-counts = [files_after_thread() for _ in range(10)]
-print(counts[-1] - counts[0])
+files = len(os.listdir("/dev/fd"))
+_background.start_thread(watch)
+while not counts:
+    time.sleep(0.01)
+print(counts[0] - files)
 """
         )
         self.assertEqual((result.stdout, result.stderr), ("0\n", ""))
