@@ -9,6 +9,7 @@ import { coalesced, hasToken, list, words } from "./ask.js";
 import { $, h, reconcile, say } from "./dom.js";
 import * as earlier from "./earlier.js";
 import { compare, number } from "./format.js";
+import { afterScan as afterHistoryScan } from "./history.js";
 import { isGroup, isOwner, jobOf, visible } from "./names.js";
 import { hasOverdueOwner, problemsFirst } from "./order.js";
 import { pageByKey, sortedPage } from "./paging.js";
@@ -20,7 +21,7 @@ import { SteadyOrder } from "./steady.js";
 const isNarrowerThan = (px) => matchMedia(`(max-width: ${px}px)`).matches;
 const PAGE = isNarrowerThan(860) ? 10 : isNarrowerThan(1200) ? 20 : 50; // locks on a page: on a narrow screen, the panels are below them
 const EVERY = 400; // ms between two requests for the list
-const SCAN = { every: 2_000, share: 20 }; // ms between two requests for which the server reads all locks, at least this multiple of the time that one takes
+const SCAN = { every: 2_000, share: 20, withoutEvents: 10_000 }; // ms between two requests for which the server reads all locks, at least this multiple of the time that one takes
 
 let filter = {};
 let before = [""]; // for each page up to this one, the key after which it begins
@@ -31,6 +32,7 @@ let typing = 0; // a timer, while the address is not yet updated from the filter
 let holds; // the total, if the server counts them
 let restricted = false; // the user may not list all keys
 let allowed = true; // the server has not refused the last list
+let isFollowing = true; // false if the token may not follow events
 let refuse = () => {};
 let force = () => {};
 
@@ -40,7 +42,10 @@ const steady = new SteadyOrder({
   placeholder: (lock) => (lock.gone ? lock : { key: lock.key, holders: [], waiters: [], may_force: lock.may_force, gone: true }),
 });
 
-const afterScan = (took) => Math.max(SCAN.every, SCAN.share * took);
+/** Says whether events arrive. Without them, other parts read the history repeatedly, and slow scans pause longer to make up for that. */
+export const follows = (yes) => (isFollowing = yes);
+
+const afterScan = (took) => Math.max(SCAN.every, SCAN.share * took, isFollowing ? 0 : afterHistoryScan(took, SCAN.withoutEvents));
 
 /** Reports whether the server must read all locks to sort them. */
 const isSorted = () => filter.sort !== "" && filter.sort !== "key";

@@ -204,7 +204,7 @@ function caughtUp() {
 const on = {
   live(resumed) {
     mark($("state"), "events", "responded");
-    latest.follows(true);
+    for (const part of [latest, locks]) part.follows(true);
     if (!resumed) latest.outdate();
     if (lost) {
       header.refresh();
@@ -223,7 +223,7 @@ const on = {
     mark($("state"), "events", "responded");
     const isNew = watching;
     watching = false;
-    latest.follows(false);
+    for (const part of [latest, locks]) part.follows(false);
     if (isNew) refresh();
   },
   lost(error) {
