@@ -13,9 +13,11 @@ import { jobOf } from "./names.js";
 /**
  * A Reading is the part of the history that has been read, newest first.
  * - first is the first response, and next is the cursor after the last entry.
+ * - skipsHeld says that further locks may be held.
  * - added counts the entries that refreshes have put on top.
  * - isBehind says that refreshes have stopped, because too many entries were added.
- * @typedef {{ first: Answer, since: string, held: object[], ended: Ended[], next?: string, added: number, isBehind?: boolean, requests: number }} Reading
+ * @typedef {{ first: Answer, since: string, held: object[], ended: Ended[], next?: string,
+ *   skipsHeld?: boolean, added: number, isBehind?: boolean, requests: number }} Reading
  */
 
 /** The number of entries on the first page, and that each further page adds. */
@@ -63,8 +65,8 @@ export async function readNewest(query, rows, previous) {
 async function readTop(query, rows, previous) {
   const reading = await begin(query, rows + FEW);
   const isAmongHeld = () => reading.next && reading.ended.length === 0;
-  while (isAmongHeld() && reading.held.length <= rows) await readOn(query, reading, rows + FEW - reading.held.length);
-  if (isAmongHeld()) reading.next = AFTER_HELD;
+  while (isAmongHeld() && reading.held.length < rows) await readOn(query, reading, rows + FEW - reading.held.length);
+  if (isAmongHeld()) Object.assign(reading, { next: AFTER_HELD, skipsHeld: true });
   if (!previous?.ended.length) return reading;
 
   const places = new Map(previous.ended.map(({ id }, i) => [id, i]));
@@ -146,6 +148,6 @@ export function select(reading, rows) {
     held: held.filter(({ outcome }, i) => i < room || outcome === "running"),
     ended: [...others, ...ended.filter(isMarker).slice(0, room)],
   };
-  const isCut = shown.held.length < held.length || shown.ended.length < ended.length || waiting.length > room;
+  const isCut = (reading.skipsHeld && !reading.isBehind) || shown.held.length < held.length || shown.ended.length < ended.length || waiting.length > room;
   return { ...whole({ ...reading, ...shown }), waiting: waiting.slice(0, room), next: isCut ? "more" : reading.next };
 }
