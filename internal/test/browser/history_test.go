@@ -2,6 +2,8 @@ package browser
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -241,4 +243,23 @@ func TestHistoryAppearsAfterARestartWithOne(t *testing.T) {
 	s.record("invoice/", 1)
 	p.wantShown("past", "invoice/0000")
 	p.want(`document.getElementById("past-when").checkVisibility()`, "true")
+}
+
+// With the Redis backend, a server does not record the locks that clients take through other servers.
+func TestPartialHistoryDoesNotClaimThatAKeyWasNeverRequested(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t, func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/history" {
+				next.ServeHTTP(w, r)
+				return
+			}
+			response := httptest.NewRecorder()
+			next.ServeHTTP(response, r)
+			refuse(w, response.Code, strings.Replace(response.Body.String(), "{", `{"partial":true,`, 1))
+		})
+	})
+	p := s.browse(screen{width: 1280, height: 900, hash: "#key=backup/db"}).waitLive()
+	p.wantShown("key-last", "No client has requested this key through this server.", "it used another server")
 }

@@ -157,7 +157,7 @@ async function load() {
     if (!of.key) ofAllKeys = { id: of.id, reading };
     const now = Date.parse(answer.now);
     draw(answer, now, asksOwners ? rows : Infinity);
-    sayParts($("key-last"), ...isUnknown ? [unknown(answer.since, now, other)] : of.time || !of.key ? [] : trouble(answer));
+    sayParts($("key-last"), ...isUnknown ? [unknown(answer, now, other)] : of.time || !of.key ? [] : trouble(answer));
     report();
   } catch (error) {
     if (asked !== of) return refresh(true);
@@ -220,10 +220,10 @@ function draw(answer, now, rows) {
 }
 
 /** Returns an entry for a key that no program has asked for. other is a similar key, or undefined. */
-const unknown = (since, now, other) => h("li", {}, h("span", { className: "span" }, `since ${moment(since)}`), " ", h("div", {},
-  "No client has requested this key. The job may have run under another key", ...other ? [", such as ", keyLink(other)] : [], ". See ",
+const unknown = ({ since, partial }, now, other) => h("li", {}, h("span", { className: "span" }, `since ${moment(since)}`), " ", h("div", {},
+  `No client has requested this key${partial ? " through this server" : ""}. The job may have run under another key`, ...other ? [", such as ", keyLink(other)] : [], ". See ",
   h("a", { href: to({ at: [since, now].map((time) => minuteOf(new Date(time))).join("/") }) }, "what has run since then"),
-  ". If it is not listed there, it never started or could not reach the server."));
+  `. If it is not listed there, it ${partial ? "used another server, " : ""}never started or could not reach the server.`));
 
 /** Returns the latest entry, in a list, unless it is a hold that lasts, or that was unlocked after a success. */
 function trouble(answer) {
