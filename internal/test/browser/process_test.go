@@ -174,3 +174,31 @@ func TestProcessDialogShowsNotesAndRenewalsAndNoticesARestart(t *testing.T) {
 	p.want(`document.getElementById("process").innerText.includes("as_of")`, "false")
 	p.want(releaseIsDisabled, "true")
 }
+
+// The dialog advises the user to wait for a renewal, so it must show one when it comes.
+func TestProcessDialogShowsRenewalsWhileItIsOpen(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	const alive, finished = "ci-7/123/VQ2HFLL3PXB63SFH", "ci-7/123/MFRGGZDFMZTWQ2LK"
+	s.lock(alive, "", "migrate")
+	unlock := s.lock(finished, "", "cache")
+	p := s.browse(screen{width: 390, height: 844, hash: "#uid=ci-7/123"}).waitLive()
+	p.wantHolder("migrate", alive)
+	p.js(`document.getElementById("process-open").click()`)
+	p.wantShown("process", "This process holds 2 locks.", "No renewal for")
+
+	unlock()
+	s.lock(finished, "", "cache", "later")
+	if _, err := s.store.Extend(t.Context(), holdfast.ExtendRequest{UID: alive, Exp: time.Hour}); err != nil {
+		t.Fatal(err)
+	}
+	p.wantShown("process", "Last renewed", "acquired again since this dialog opened")
+
+	p.press("ci-7 is gone")
+	p.confirm()
+	p.wantShown("process", "Released 0 locks. 2 locks were not released.")
+	s.wantHolders("migrate", alive)
+	s.wantHolders("cache", finished)
+	s.wantHolders("later", finished)
+}

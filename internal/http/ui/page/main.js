@@ -116,6 +116,7 @@ function search(event) {
 function refresh(missedEvents = !watching) {
   if (document.hidden) return;
   force.look();
+  process.refresh();
   jobs.refresh();
   for (const part of views[view()]) {
     if (missedEvents) part.catchUp?.();

@@ -1,14 +1,15 @@
 // The dialog that releases all locks of a process. The command line does the same, in force_owners.go.
 
-import { Refusal, ask, list, words } from "./ask.js";
+import { Refusal, ask, coalesced, list, words } from "./ask.js";
 import { announceRelease, describeHold, name, prepare, tell } from "./dialogs.js";
-import { $, h, say } from "./dom.js";
-import { count } from "./format.js";
+import { $, h, say, sayParts } from "./dom.js";
+import { compare, count } from "./format.js";
 import { isDoneMarker } from "./markers.js";
 import { isOwner, spelled, visible } from "./names.js";
 
 const MOST = 1_000; // locks that the server sends at most
 const LOOKUPS = 20; // holds whose history is requested concurrently
+const SCAN = { every: 2_000, share: 20 }; // the pause between two refreshes: at least this many ms, and this multiple of the time that one takes
 const OUTDATED = Symbol("the server can no longer tell whether a listed hold was renewed");
 
 let offered = ""; // the process whose locks the button releases
@@ -86,7 +87,8 @@ async function look(asked) {
       for (const holder of holders.filter((one) => one.uid.startsWith(process) && !markers.has(one))) {
         const { uid, version } = holder;
         const outcome = h("span", { className: "facts" });
-        const hold = { key, uid, version, asOf, outcome, item: h("li", { title: visible(uid) }, name(key), ", held ", ...describeHold(holder), outcome) };
+        const state = h("span", {}, "held ", ...describeHold(holder));
+        const hold = { key, uid, version, asOf, state, outcome, item: h("li", { title: visible(uid) }, name(key), ", ", state, outcome) };
         if (mayForce === false) hold.stays = ["you do not have permission to release it"];
         // A node that has just lost its leadership sends no time, and a release without one would ignore renewals.
         else if (asOf === undefined) hold.stays = ["the leader is changing, so open this dialog again"];
@@ -98,6 +100,28 @@ async function look(asked) {
   } while (after && seen.length < MOST);
   return after !== undefined;
 }
+
+/** Updates the note and the sign of life of each listed hold. It adds no hold, and keeps the times that the releases send. */
+export const refresh = coalesced(async () => {
+  if (!$("process").open || chosen.seen.length === 0) return;
+  const { process, seen } = chosen;
+  const holds = [...seen];
+  const locks = new Map();
+  let after;
+  try {
+    do {
+      const page = await list({ search: process, limit: MOST, waiters: 1, after });
+      for (const lock of page.locks) locks.set(lock.key, lock);
+      after = page.next;
+    } while (after && compare(after, holds.at(-1).key) < 0);
+  } catch {
+    return; // the list of locks shows the error
+  }
+  for (const { key, uid, version, state } of holds) {
+    const holder = locks.get(key)?.holders.find((one) => one.uid === uid && one.version === version);
+    sayParts(state, ...holder ? ["held ", ...describeHold(holder)] : ["released, expired or acquired again since this dialog opened", h("p")]);
+  }
+}, (took) => Math.max(SCAN.every, SCAN.share * took));
 
 const sayStays = ({ outcome }, why) => outcome.replaceChildren(...why.length > 0 ? ["not released: ", ...why] : []);
 
@@ -124,6 +148,7 @@ async function release() {
     asked.seen.splice(asked.seen.indexOf(hold), 1);
   }
   announceRelease();
+  refresh(true);
   const done = [`Released ${count(released, "lock")} held by `, name(asked.process), `.${keptMarkers(asked)}`];
   if (!here() || asked.seen.length === 0) {
     if (here()) $("process").close();
