@@ -17,6 +17,9 @@ const pushChannel = "\x00push:"
 // pollInterval is how often a blocked client checks its lists, in case a notification was lost.
 const pollInterval = time.Second
 
+// errWaiterLeft aborts the attempt of a blocked client that has disconnected. It is never sent.
+const errWaiterLeft = errorReply("UNBLOCKED the client has disconnected")
+
 // wakeUp signals a blocked client that an element may be available.
 type wakeUp chan struct{}
 
@@ -29,11 +32,18 @@ func blockingPop(waitKeys keySpec, pop func(tx *txn, keys []string) (reply, erro
 	return func(s *session, j *job, args []string) reply {
 		keys := args[:len(args)-1]
 		seconds, err := readTimeout(args[len(args)-1])
+		blocked := false
 		one := step{keys: s.names(keys), effect: changes, run: func(tx *txn) (reply, error) {
 			if err != nil {
 				return nil, err
 			}
-			return pop(tx, keys)
+			result, err := pop(tx, keys)
+			// Leave the element for the next client. Checking after the read ensures that a blocked
+			// client never takes an element that was pushed after its disconnect.
+			if blocked && hangup.Ended(s.input.conn) {
+				return nil, errWaiterLeft
+			}
+			return result, err
 		}}
 		if s.queued != nil {
 			s.queued.steps = append(s.queued.steps, one)
@@ -50,11 +60,9 @@ func blockingPop(waitKeys keySpec, pop func(tx *txn, keys []string) (reply, erro
 			}
 			result := try()
 			for outcomeOf(result) == outcomeNone {
+				blocked = true
 				select {
 				case <-woken:
-					if hangup.Ended(s.input.conn) {
-						return nilArray // the client has disconnected; leave the element for the next client
-					}
 					result = try()
 				case <-time.After(pollInterval):
 					if s.server.broker.isNext(woken, lists) {
@@ -67,6 +75,9 @@ func blockingPop(waitKeys keySpec, pop func(tx *txn, keys []string) (reply, erro
 				case <-s.server.stopped.Done():
 					return errorReply("UNBLOCKED the server is shutting down")
 				}
+			}
+			if result == errWaiterLeft {
+				return nilArray
 			}
 			return result
 		}

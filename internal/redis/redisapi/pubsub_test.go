@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -108,7 +109,8 @@ func TestClientWaitsForAnElement(t *testing.T) {
 
 // Libraries hand a lock to the next client through a list, so that clients get it in the order in which they have asked.
 func TestElementGoesToTheClientThatHasWaitedLongest(t *testing.T) {
-	s := New(newMemory(t), Options{})
+	var reads atomic.Int32
+	s := New(interruptedRead{newMemory(t), func() { reads.Add(1) }}, Options{})
 	address := listen(t, s)
 	waiting := func(list string) int {
 		s.broker.mu.Lock()
@@ -119,8 +121,10 @@ func TestElementGoesToTheClientThatHasWaitedLongest(t *testing.T) {
 	for i, command := range []string{"BLPOP signal 30", "BLPOP other signal 30", "BRPOPLPUSH signal signal2 30", "BRPOP signal 30", "BLPOP signal2 30"} {
 		c := dial(t, address)
 		clients = append(clients, c)
+		before := reads.Load()
 		c.send(strings.Fields(command))
-		for waiting("signal")+waiting("signal2") <= i {
+		// The client is blocked only once its first attempt has found the lists empty.
+		for waiting("signal")+waiting("signal2") <= i || reads.Load() == before {
 			time.Sleep(time.Millisecond)
 		}
 	}
