@@ -3,9 +3,11 @@
 import base64
 import contextlib
 import hashlib
+import itertools
 import json
 import socket
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from .harness import close_after, reserve, shut_down
@@ -29,6 +31,13 @@ class WebSocket:
 
 
 @dataclass
+class Stream:
+    """Accepts the upgrade, and responds to every call with `reply(call)`."""
+
+    reply: Callable[[dict], object]
+
+
+@dataclass
 class Request:
     path: str  # without the query
     headers: dict
@@ -36,8 +45,8 @@ class Request:
 
 
 class Gateway:
-    """`rule` returns a response, a WebSocket, or None to forward a request.
-    The gateway forwards no upgrades, and removes the service ID."""
+    """`rule` returns a response, a WebSocket, a Stream, or None to forward a
+    request. The gateway forwards no upgrades, and removes the service ID."""
 
     def __init__(self, port, rule=lambda request: None, tls=None):
         self.target, self.rule, self.tls = port, rule, tls
@@ -80,21 +89,17 @@ class Gateway:
         self.requests.append(request)
         response = self.rule(request)
         if isinstance(response, WebSocket):
-            self._talk(client, request, response.text.encode())
+            _upgrade(client, request)
+            while client.recv(1 << 16):
+                _send_text(client, response.text)
+        elif isinstance(response, Stream):
+            _upgrade(client, request)
+            for call in _read_calls(client):
+                _send_text(client, json.dumps(response.reply(call)))
         elif response or request.path == "/stream":
             client.sendall(response or page(400))
         else:
             client.sendall(self._forward(raw))
-
-    def _talk(self, client, request, text):
-        key = request.headers["Sec-WebSocket-Key"].encode()
-        accept = base64.b64encode(hashlib.sha1(key + GUID).digest())
-        client.sendall(
-            b"HTTP/1.1 101 Switching Protocols\r\n"
-            b"Sec-WebSocket-Accept: %s\r\n\r\n" % accept
-        )
-        while client.recv(1 << 16):
-            client.sendall(b"\x81\x7e" + len(text).to_bytes(2) + text)
 
     def _forward(self, raw):
         server = socket.create_connection(("127.0.0.1", self.target))
@@ -116,3 +121,31 @@ class Gateway:
         self.cut()
         close_after([self.listener, *self.connections], self.threads)
         reserve(address)
+
+
+def _upgrade(client, request):
+    key = request.headers["Sec-WebSocket-Key"].encode()
+    accept = base64.b64encode(hashlib.sha1(key + GUID).digest())
+    client.sendall(
+        b"HTTP/1.1 101 Switching Protocols\r\n"
+        b"Sec-WebSocket-Accept: %s\r\n\r\n" % accept
+    )
+
+
+def _send_text(client, text):
+    payload = text.encode()
+    client.sendall(b"\x81\x7e" + len(payload).to_bytes(2) + payload)
+
+
+def _read_calls(client):
+    """Yields the calls in text frames below 64 KiB, and skips other frames."""
+    with client.makefile("rb") as file:
+        while len(head := file.read(2)) == 2:
+            size = head[1] & 0x7F
+            if size == 126:
+                size = int.from_bytes(file.read(2))
+            mask = itertools.cycle(file.read(4))
+            payload = bytes(a ^ b for a, b in zip(file.read(size), mask))
+            if head[0] == 0x81:
+                calls = json.loads(payload)
+                yield from calls if isinstance(calls, list) else [calls]
