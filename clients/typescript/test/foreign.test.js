@@ -113,6 +113,27 @@ suite("a foreign response", { timeout: 240_000 }, () => {
     });
   });
 
+  for (const isAborted of [false, true]) {
+    test(`with the ID of an earlier ${isAborted ? "aborted" : "completed"} call is no response to the next one`, async (t) => {
+      const reply = (id, locked) => frame(JSON.stringify({ id, status: 200, locked }));
+      let stream;
+      const url = await serveWebSocket(t, (socket) => {
+        stream ??= socket;
+        if (socket !== stream) socket.write(reply(1, true)); // a retry on a new stream
+      });
+      const holdfast = new Holdfast(url, { patience: 60_000 });
+      const stop = new AbortController();
+      const earlier = Promise.allSettled([holdfast.check("stock", { signal: stop.signal })]);
+      await until(() => stream);
+      if (isAborted) stop.abort();
+      const next = holdfast.check("order");
+      if (!isAborted) stream.write(reply(1, false));
+      stream.write(Buffer.concat([reply(1, false), reply(2, true)]));
+      assert.equal(await next, true);
+      await earlier;
+    });
+  }
+
   for (const own of [[200, { tokens: [] }], [200, { tokens: [stock] }], [423, { error: "locked", message: "maintenance" }], [409, { error: "locked" }]]) {
     test(`does not record a job's success: ${JSON.stringify(own)}`, async (t) => {
       let intercepted = 0;
