@@ -242,6 +242,33 @@ func TestJobIsDoneEvenIfItsSuccessCannotBeRecorded(t *testing.T) {
 	}
 }
 
+// failsCheck is a service whose Check returns err.
+type failsCheck struct {
+	storeapi.Store
+	err error
+}
+
+func (s failsCheck) Check(context.Context, []string) (bool, error) {
+	return false, s.err
+}
+
+func TestJobDoesNotRunIfTheCheckForItsDoneMarkerFails(t *testing.T) {
+	for _, code := range []holdfast.Code{holdfast.CodeUnavailable, holdfast.CodeForbidden} {
+		inVirtualTime(t, func(t *testing.T, w *world) {
+			w.network.serve(t, "two", failsCheck{w.store, &holdfast.Error{Code: code, Message: "no check"}})
+			w.client = connectWith(t, client.Options{Transport: w.network.transport(t)}, "two")
+			j := job{world: w}
+			ran, err := j.once(succeeds, client.Patience(time.Second))
+			if ran || j.runs.Load() != 0 || holdfast.ErrorCode(err) != code {
+				t.Errorf("ran is %t after %d runs, and the error is %v; want no run and the code %s", ran, j.runs.Load(), err, code)
+			}
+			if holder, done := w.holder(), w.doneFor(); holder != "" || done != 0 {
+				t.Errorf("%s: the key is held by %q, and the job is done for %v; want neither", code, holder, done)
+			}
+		})
+	}
+}
+
 func TestOnceRefusesWhatCannotBeRecorded(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		longest := strings.Repeat("k", holdfast.MaxKey-len("/done"))

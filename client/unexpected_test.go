@@ -62,6 +62,17 @@ func TestCallGoesOnAfterTheAnswerOfAnotherService(t *testing.T) {
 	}
 }
 
+func TestGrantOfOnlySomeKeysIsNoGrant(t *testing.T) {
+	for _, keys := range [][]string{{"x", "y"}, {"w", "x"}} {
+		withScript(t, "a", []line{isGranted}, func(t *testing.T, c *client.Client, _ *script) {
+			grant, err := c.Lock(t.Context(), holdfast.LockRequest{UID: "u", Keys: holdfast.Keys(keys...)})
+			if holdfast.ErrorCode(err) != holdfast.CodeUnavailable || !strings.Contains(err.Error(), "not from a lock service") {
+				t.Errorf("keys %q: got %v and the error %v, want a rejection of the grant of x alone", keys, grant.Tokens, err)
+			}
+		})
+	}
+}
+
 func TestWaitOutlastsTheRejectionsOfAGateway(t *testing.T) {
 	for name, test := range map[string]struct {
 		rejection line
