@@ -2,9 +2,14 @@ package browser
 
 import (
 	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp/kb"
+
+	"holdfast"
 	"holdfast/internal/test/needs"
 )
 
@@ -30,4 +35,129 @@ func TestClickOnOneOwnerOfASharedLockReleasesOnlyThatOwner(t *testing.T) {
 		p.wantShown("toast", "Released")
 		s.wantHolders("gpu", "gpu-node-1", "gpu-node-2", "gpu-node-4")
 	}
+}
+
+// shareWith takes or renews a shared lock without a limit on the key "gpu", and returns the function
+// that unlocks it.
+func (s *testServer) shareWith(uid, note string) (unlock func()) {
+	s.t.Helper()
+	var grant struct{ Tokens []holdfast.Token }
+	err := s.post(s.t.Context(), "/lock", fields{"uid": uid, "keys": "gpu", "mode": "shared", "exp": 600_000, "note": note}, &grant)
+	if err != nil || len(grant.Tokens) != 1 {
+		s.t.Fatalf("lock as %s: got %v, %v", uid, grant, err)
+	}
+	return s.unlocker(uid, grant.Tokens)
+}
+
+// openSharedDialog opens the dialog of the key "gpu", which has the given number of owners.
+func (s *testServer) openSharedDialog(l screen, owners int) *tab {
+	s.t.Helper()
+	l.hash = "#key=gpu"
+	p := s.browse(l).waitLive()
+	p.wantShown("key-mode", fmt.Sprint("shared by ", owners))
+	p.js(`document.getElementById("key-release").click()`)
+	return p
+}
+
+func TestNoCheckboxMovesWhileTheDialogIsOpen(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	const corners = `[...document.querySelectorAll("#force [type=checkbox]")].map((box) => box.getBoundingClientRect()).map(({ x, y }) => [x, y])`
+	pod := func(i int) string { return runUID(fmt.Sprint("image-resizer-production-7d9c6b5f4-x2k", i)) }
+	for _, test := range []struct {
+		screen
+		owners     int
+		isScrolled bool
+	}{
+		{screen{width: 320, height: 568}, 4, false},
+		{screen{width: 320, height: 568}, 30, true},
+		{screen{width: 1280, height: 900}, 3, false},
+		{screen{width: 1280, height: 650}, 30, true},
+	} {
+		t.Run(fmt.Sprintf("%d owners at %dx%d", test.owners, test.width, test.height), func(t *testing.T) {
+			t.Parallel()
+			s := serve(t, func(next http.Handler) http.Handler {
+				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					if r.Method != http.MethodDelete {
+						next.ServeHTTP(w, r)
+						return
+					}
+					refuse(w, http.StatusServiceUnavailable, `{"error":"unavailable","message":"`+strings.Repeat("no leader ", 40)+`"}`)
+				})
+			})
+			var unlocks, newer []func()
+			for i := range test.owners {
+				unlocks = append(unlocks, s.shareWith(pod(i), []string{"", "resizing", strings.Repeat("a long note ", 9)}[i%3]))
+			}
+			p := s.openSharedDialog(test.screen, test.owners)
+			if test.isScrolled {
+				p.js(`document.querySelector("#force-notes li:last-child").scrollIntoView()`)
+			}
+			before := p.js(corners)
+			check := func(step string, texts ...string) {
+				t.Helper()
+				p.wantShown("force", texts...)
+				p.js(`window.isDrawn = false, requestAnimationFrame(() => setTimeout(() => isDrawn = true))`)
+				p.want("isDrawn", "true")
+				if got := p.js(corners); got != before {
+					t.Fatalf("after %s, the checkboxes are at\n%s, want\n%s", step, got, before)
+				}
+				for _, id := range []string{"force-key", "force-reason", "force-cancel", "force-do"} {
+					p.want(isOnFirstScreen(`document.getElementById("`+id+`")`), "true")
+				}
+			}
+
+			s.shareWith(pod(0), strings.Repeat("do not interrupt ", 9))
+			s.shareWith(pod(2), "almost done")
+			check("new notes", "do not interrupt", "almost done")
+			unlocks[1]()
+			check("an unlock", fmt.Sprint("Held by ", test.owners-1))
+			for i := range 5 {
+				newer = append(newer, s.shareWith(pod(100+i), ""))
+			}
+			check("new owners", "Now also held by", "2 more owners")
+			p.press("hangs")
+			p.js(`document.getElementById("force-all").click()`)
+			p.confirm()
+			check("an error", "Not released: no leader")
+			for _, id := range []string{"force-newer", "force-wrong"} {
+				p.want(isOnFirstScreen(`document.getElementById("`+id+`")`), "true")
+			}
+			p.want(contrast, `""`)
+			p.press(kb.Enter)
+			check("a shorter error", "To confirm")
+			for _, unlock := range append(newer, unlocks...) {
+				unlock()
+			}
+			p.wantText(`document.getElementById("force-newer").textContent`, "")
+			check("the last unlock", "No longer held by")
+			p.want(`document.querySelectorAll("#force [type=checkbox]:is(:enabled, :checked)").length`, "0")
+			p.want(releaseIsDisabled, "true")
+		})
+	}
+}
+
+func TestDialogTellsTheOwnersOfASharedLockApart(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	const first, second = "web-1/47/AAAAAAAAAAAAAAAAAAAAAAAAAA", "web-1/47/BBBBBBBBBBBBBBBBBBBBBBBBBB"
+	note := strings.Repeat("training the ranking model, ", 5)
+	for uid, weight := range map[string]int{first: 8, second: 8, runUID("web-2"): 24} {
+		keys := []fields{{"key": "gpu", "mode": "shared", "limit": 64, "weight": weight}}
+		if err := s.post(t.Context(), "/lock", fields{"uid": uid, "keys": keys, "exp": 600_000, "note": note}, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p := s.openSharedDialog(screen{width: 320, height: 568}, 3)
+	p.want(isOnFirstScreen(`document.getElementById("force-warning")`), "true")
+	p.want(`((box) => document.elementFromPoint(box.x + 8, box.y + 8).type)(document.querySelector("#force-notes input").getBoundingClientRect())`, `"checkbox"`)
+	p.wantShown("force-notes", "weight 24", "weight 8 · fencing token ", first, second, "Renewal due in")
+	p.want(`[...document.querySelectorAll("#force-notes .note")].map(({ textContent, parentElement: box }) => textContent === `+quote(note)+
+		` && box.scrollHeight <= box.clientHeight && box.scrollWidth <= box.clientWidth)`, "[true,true,true]")
+	p.press("hangs")
+	p.js(choice(second) + `.querySelector("input").click()`)
+	p.confirm()
+	p.wantShown("toast", "Released")
+	s.wantHolders("gpu", first, runUID("web-2"))
 }

@@ -1,0 +1,59 @@
+// The list of owners in the dialog that releases a shared lock. No row moves or changes its height
+// while the dialog is open, so that a click lands on the owner that the user aimed at.
+
+import { name, renewalOf } from "./dialogs.js";
+import { h, mark, say } from "./dom.js";
+import { duration, weightOf } from "./format.js";
+import { place, visible } from "./names.js";
+
+/** @typedef {import("./row.js").Holder} Holder */
+
+/**
+ * Creates one row for each holder. Call updateChoice to fill it.
+ * @param {Holder[]} holders
+ * @param {(uid: string, isSelected: boolean) => void} onChange
+ * @returns {HTMLLIElement[]}
+ */
+export function makeChoices(holders, onChange) {
+  const names = holders.map(({ uid }) => place(uid)).sort();
+  const ambiguous = new Set(names.filter((one, i) => one === names[i + 1])); // processes with several holds
+  return holders.map((holder) => {
+    const { uid, version, note = "" } = holder;
+    const isAmbiguous = ambiguous.has(place(uid));
+    const facts = [weightOf(holder), isAmbiguous && `fencing token ${version}`].filter(Boolean).join(" · ");
+    const box = h("input", { type: "checkbox" });
+    box.addEventListener("change", () => onChange(uid, box.checked));
+    const title = h("span", {}, name(isAmbiguous ? uid : place(uid)), " ", h("span", { className: "fine" }, facts));
+    return h("li", {},
+      h("label", { className: "choice", title: visible(uid) }, box, title),
+      h("p", { className: "fine renewal" }),
+      h("div", { className: "texts" }, h("bdi", { className: "note", translate: false }, note), h("p", { className: "fine age" })));
+  });
+}
+
+/**
+ * Shows the state of a hold in its row. The row of a hold that has ended stays, and is disabled.
+ * @param {HTMLLIElement} row
+ * @param {Holder | undefined} holder undefined if the hold has ended
+ * @param {boolean} isSelected
+ */
+export function updateChoice(row, holder, isSelected) {
+  Object.assign(row.querySelector("input"), { disabled: !holder, checked: Boolean(holder) && isSelected });
+  const { summary, isOverdue } = holder ? renewalOf(holder) : { summary: "No longer held" };
+  say(row.querySelector(".renewal"), summary);
+  mark(row, "overdue", isOverdue);
+  say(row.querySelector(".age"), holder ? `Held for ${duration(holder.age ?? holder.held)}` : "");
+  if (holder) updateNote(row, holder.note ?? "");
+}
+
+/**
+ * Shows a note that a renewal has replaced. If the new note needs more room, it scrolls.
+ * @param {HTMLLIElement} row
+ * @param {string} text
+ */
+function updateNote(row, text) {
+  const [texts, note] = [row.querySelector(".texts"), row.querySelector(".note")];
+  if (note.textContent === text) return;
+  texts.style.height = `${texts.getBoundingClientRect().height}px`;
+  note.textContent = text;
+}
