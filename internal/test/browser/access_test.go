@@ -59,3 +59,23 @@ func TestMissingPermissionIsNamedAndAnotherTokenCanBeEntered(t *testing.T) {
 	p.want(row("deploy")+`.querySelector(".release").checkVisibility()`, "true")
 	p.want(`document.getElementById("lacking").hidden`, "true")
 }
+
+func TestMessagesFollowTheReplacementOfARevokedToken(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s, viewer := serveWithToken(t, auth.Grant{Verbs: auth.List | auth.Watch})
+	s.hold("ci-7", "deploy")
+	p := s.browse(desktop).signIn(viewer)
+	p.wantShown("lacking", "the “force” permission")
+
+	operator, hash := auth.NewToken()
+	file := new(auth.File)
+	if err := file.Add(auth.Entry{Name: "admin", SHA256: hash, Grants: []auth.Grant{{Verbs: auth.List | auth.Watch | auth.Force}}}); err != nil {
+		t.Fatal(err)
+	}
+	s.keyring.Replace(file)
+	p.wantShown("token-wrong", "previous token", "revoked")
+	p.signIn(operator).waitLive()
+	p.want(row("deploy")+`.querySelector(".release").checkVisibility()`, "true")
+	p.want(`document.getElementById("lacking").hidden`, "true")
+}
