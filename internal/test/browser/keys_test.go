@@ -63,6 +63,23 @@ func TestSlashReachesTheSearchExceptFromTextFields(t *testing.T) {
 	p.wantText(`document.getElementById("all-at").value`, "/")
 }
 
+func TestSlashDoesNotDiscardAnOpenDialog(t *testing.T) {
+	t.Parallel()
+	s := serve(t)
+	s.shareWith("gpu-node-1", "")
+	s.shareWith("gpu-node-2", "")
+	p := s.openSharedDialog(desktop, 2)
+	p.press("hangs")
+	p.js(choice("gpu-node-2") + `.querySelector("input").focus()`)
+	p.press(" ")
+	p.slash()
+	p.want(`document.getElementById("force").open`, "true")
+	p.wantText(`location.hash`, "#key=gpu")
+	p.confirm()
+	p.wantShown("toast", "Released")
+	s.wantHolders("gpu", "gpu-node-1")
+}
+
 // The dialog would be above another page.
 func TestDialogClosesWhenThePageChanges(t *testing.T) {
 	t.Parallel()
