@@ -62,6 +62,7 @@ if [ $# = 0 ]; then
 		flake8 . ../scenarios ../../cmd/holdfast/testdata/migration ../../internal/test/faults/agent.py
 	fi
 	run_tests "$python"
+	PYTHONPATH=$PWD "$python" -m unittest discover -s ../scenarios
 	if [ -n "${HOLDFAST_TEST_ALL:-}" ] && [ -z "${HOLDFAST_TEST_QUICK:-}" ]; then
 		test_current_versions
 	fi

@@ -2,6 +2,7 @@
 server. foreign_rows.py lists the responses. The rules are the same for all:
 
   - No foreign response counts as a grant, a renewal or a recorded success.
+  - None delays the report of a lost lock until after the lock has expired.
   - None crashes or hangs the program, or fails without naming its cause.
   - A gateway's 502, 503, 504 or 429, or a brief TLS error, ends no waiting
     call and no standby within its patience.

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
+import sweep_rules
 from foreign_gateway import Gateway, Upstream
 from foreign_rows import TOKEN, Handshake, Row
 from owners import TIMEOUT
@@ -25,7 +26,8 @@ _BRIEF = 1.5
 _SHORT, _LONG = 1_000, 300_000
 
 # The TTL of the lock whose renewals fail, in seconds. If the machine is so
-# slow that the lock ends before its work starts, the next TTL is tried.
+# slow that the lock ends before its work starts, or if a stall may have
+# delayed the report of the loss, the next TTL is tried.
 _TTLS = 3, 10, 30
 
 # The option for the other locks, which need no renewal during a trial.
@@ -105,13 +107,17 @@ class Trial:
         return [*filter(None, results), *self.check_output()]
 
     def attempt(self, check: Callable[[str, Gateway], None]) -> str:
-        gateway = Gateway(self.setup.upstream, self.row.response)
-        self.gateways.callback(gateway.close)
+        gateway = self.new_gateway()
         try:
             check(check.__name__, gateway)
         except (Violation, AssertionError, BrokenPipeError) as error:
             return f"{check.__name__}: {error}"
         return ""
+
+    def new_gateway(self) -> Gateway:
+        gateway = Gateway(self.setup.upstream, self.row.response)
+        self.gateways.callback(gateway.close)
+        return gateway
 
     def new_lock(self, name: str, gateway: Gateway) -> None:
         """A new client takes no foreign response for a grant."""
@@ -122,22 +128,21 @@ class Trial:
         self.meet_failure(name, gateway, "once", str(_LONG))
 
     def renewal(self, name: str, gateway: Gateway) -> None:
-        """The program is told if its renewals no longer reach the server."""
+        """If its renewals no longer reach the server, the program is told
+        before its lock expires."""
         for ttl in _TTLS:
-            words = "hold", f"exp={ttl}000"
+            began, words = time.time(), ("hold", f"exp={ttl}000")
             owner = self.call(f"{name}-{ttl}", gateway, _LONG, *words)
-            if self.program.await_grant(owner):
-                break
-        else:
-            self.expect_grant(owner)
-        gateway.fail()
-        self.program.await_result(owner, 2 * ttl)
-        if not owner.result and self.is_held(owner):
-            return  # the client has switched to the transport that works
-        if not self.program.await_result(owner, TIMEOUT):
-            raise Violation("the lock has expired, but the work continues")
-        if owner.result not in ("lost", "unlocked"):
-            raise Violation(f"expected a loss, got {_describe(owner)}")
+            if not self.program.await_grant(owner):
+                continue
+            violations = self.fail_renewals(gateway, owner)
+            if not violations:
+                return
+            has_stalled = self.setup.meter.lag(began, owner.relied_until) > 0
+            if not has_stalled or ttl == _TTLS[-1]:
+                raise Violation("; ".join(violations))
+            gateway = self.new_gateway()
+        self.expect_grant(owner)
 
     def success(self, name: str, gateway: Gateway) -> None:
         """A job's success is recorded, or the program learns that it is not.
@@ -188,6 +193,22 @@ class Trial:
             if not self.setup.meter.lag(began, time.time()):
                 break
         self.expect_cause(owner)
+
+    def fail_renewals(self, gateway: Gateway, owner: Owner) -> list[str]:
+        """Returns the violations that a stall of the machine could explain,
+        and raises the others."""
+        gateway.fail()
+        self.program.await_result(owner, 2 * owner.ttl)
+        if not owner.result and self.is_held(owner):
+            return []  # the client has switched to the transport that works
+        if not self.program.await_result(owner, TIMEOUT):
+            raise Violation("the lock has expired, but the work continues")
+        if owner.result not in ("lost", "unlocked"):
+            raise Violation(f"expected a loss, got {_describe(owner)}")
+        history = self.setup.deployment.history(f"{self.prefix}/{owner.name}")
+        if missing := list(sweep_rules.unrecorded(owner, history)):
+            raise Violation("; ".join(missing))
+        return list(sweep_rules.early_ends(owner, history))
 
     def wait_through_failure(
         self, name: str, gateway: Gateway, verb: str
