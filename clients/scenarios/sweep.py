@@ -11,17 +11,20 @@ The table at the end counts the cells of each client:
     failed    broke a rule
     void      ran while the checker stalled, and was therefore repeated once;
               only the repetition is counted in the other columns
+    stalled   broke no rule, but the checker stalled in the repetition too, so
+              the rules "dropped" and "short margin" were not checked
     missed    never reached its outage
     lost      lost a lock, and told its program
     orphan    left a lock that nobody used until its TTL ended
     unknown   had a lock whose end the history lacks, which happens on Redis
 
-The exit status is 1 if a cell has failed, or if many were missed.
+The exit status is 1 if a cell has failed, or if many were missed or stalled.
 """
 
 import argparse
 import contextlib
 import itertools
+import os
 import resource
 import sys
 import tempfile
@@ -37,10 +40,16 @@ from sweep_lag import LagMeter
 from sweep_servers import Deployment, redis_server
 from sweep_trial import Outcome, Setup, run_cell
 
-COLUMNS = "cells", "failed", "void", "missed", "lost", "orphan", "unknown"
+COLUMNS = (
+    "cells", "failed", "void", "stalled", "missed", "lost", "orphan",
+    "unknown",
+)
 
 # The share of a client's cells that may miss their outage.
 MAX_MISSED = 0.05
+
+# The share of all cells that may stall in both attempts.
+MAX_STALLED = 0.05
 
 # The limit of concurrent cells. They spend almost all of their time sleeping.
 AT_ONCE = 250
@@ -67,9 +76,14 @@ class Sweep:
             self._report(cell, outcome, "void")
             columns.add("void")
             outcome = self._attempt(cell)
-        self._report(cell, outcome, "FAIL" if outcome.violations else "ok")
+        verdict = "ok"
         if outcome.violations:
+            verdict = "FAIL"
             columns.add("failed")
+        elif self._lag_during(outcome):
+            verdict = "stalled"
+            columns.add("stalled")
+        self._report(cell, outcome, verdict)
         return columns | outcome.notes
 
     def _attempt(self, cell: Cell) -> Outcome:
@@ -137,7 +151,7 @@ def new_parser() -> argparse.ArgumentParser:
     )
     parser.add_argument(
         "--verbose", action="store_true",
-        help="also print the cells that pass",
+        help="also print the cells that break no rule",
     )
     return parser
 
@@ -153,7 +167,7 @@ def select(options: argparse.Namespace) -> list[Cell]:
     return [cell for cell in FIXED if cell.client in clients] + drawn
 
 
-def summarize(counts: dict[str, Counter[str]]) -> bool:
+def summarize(counts: dict[str, Counter[str]], allow_stalls: bool) -> bool:
     """Prints the table, and returns whether the sweep has passed."""
     print("| client", *COLUMNS, sep=" | ", end=" |\n")
     print("| --- " * (1 + len(COLUMNS)), end="|\n")
@@ -166,8 +180,15 @@ def summarize(counts: dict[str, Counter[str]]) -> bool:
             print(f"FAIL too many cells of {client} have missed their outage")
             passed = False
     total = sum(counts.values(), Counter())
-    failed = total["failed"]
-    print(f"{total['cells'] - failed} passed, {failed} failed")
+    cells, failed, stalled = total["cells"], total["failed"], total["stalled"]
+    if stalled > MAX_STALLED * cells and not allow_stalls:
+        print(
+            f"FAIL over {MAX_STALLED:.0%} of the cells have stalled in both "
+            "attempts; run the sweep on an idle machine"
+        )
+        passed = False
+    clean = cells - failed - stalled
+    print(f"{clean} passed, {failed} failed, {stalled} stalled")
     return passed and not failed
 
 
@@ -180,7 +201,10 @@ def main() -> None:
         sweep = Sweep(setup, options.rate, options.verbose)
         for cell, columns in zip(cells, pool.map(sweep.run, cells)):
             counts[cell.client].update(columns)
-    sys.exit(0 if summarize(counts) else 1)
+    # `make test-merge` runs only the fixed cells. They are few and run at the
+    # same time, so two stalls can affect all of them.
+    allow_stalls = bool(os.environ.get("HOLDFAST_TEST_QUICK"))
+    sys.exit(0 if summarize(counts, allow_stalls) else 1)
 
 
 if __name__ == "__main__":
