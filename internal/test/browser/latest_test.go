@@ -39,6 +39,14 @@ func TestRecentEventsKeepsFailuresAndExpiriesFromALongBacklog(t *testing.T) {
 	s.down()
 	s.failAndExpire()
 	s.record("order/", 400)
+	for i := range 10 { // a done marker expires after every successful run
+		for _, exp := range []time.Duration{time.Millisecond, time.Hour} {
+			request := holdfast.LockRequest{UID: fmt.Sprint("run-", exp), Keys: holdfast.Keys(fmt.Sprintf("sync/%d/done", i)), Exp: exp, Wait: time.Minute}
+			if grant, err := s.store.Lock(t.Context(), request); err != nil || len(grant.Tokens) != 1 {
+				t.Fatalf("lock as %s: got %v, %v", request.UID, grant, err)
+			}
+		}
+	}
 	for i := range 20 { // each request is queued, and gives up
 		request := holdfast.LockRequest{UID: fmt.Sprint("impatient-", i), Keys: holdfast.Keys("busy"), Exp: time.Hour, Wait: time.Millisecond}
 		if grant, _ := s.store.Lock(t.Context(), request); len(grant.Tokens) > 0 {
