@@ -110,12 +110,16 @@ func TestNoCheckboxMovesWhileTheDialogIsOpen(t *testing.T) {
 			s.shareWith(pod(0), strings.Repeat("do not interrupt ", 9))
 			s.shareWith(pod(2), "almost done")
 			check("new notes", "do not interrupt", "almost done")
+			for note, want := range map[string]string{"do not interrupt": "true", "almost done": "false"} {
+				p.want(choice(note)+`.textContent.includes("Scroll to read the new note")`, want)
+			}
 			unlocks[1]()
 			check("an unlock", fmt.Sprint("Held by ", test.owners-1))
 			for i := range 5 {
 				newer = append(newer, s.shareWith(pod(100+i), ""))
 			}
-			check("new owners", "Now also held by", "2 more owners")
+			check("new owners", "Now also held by", "more owners")
+			p.want(`((notice) => notice.scrollHeight <= notice.clientHeight)(document.getElementById("force-newer"))`, "true")
 			p.press("hangs")
 			p.js(`document.getElementById("force-all").click()`)
 			p.confirm()

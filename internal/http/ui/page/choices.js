@@ -39,15 +39,18 @@ export function makeChoices(holders, onChange) {
  */
 export function updateChoice(row, holder, isSelected) {
   Object.assign(row.querySelector("input"), { disabled: !holder, checked: Boolean(holder) && isSelected });
-  const { summary, isOverdue } = holder ? renewalOf(holder) : { summary: "No longer held" };
-  say(row.querySelector(".renewal"), summary);
+  if (holder) updateNote(row, holder.note ?? "");
+  const { summary, explanation = "", isOverdue } = holder ? renewalOf(holder) : { summary: "No longer held" };
+  const hint = holder && "cut" in row.dataset && "Scroll to read the new note";
+  say(row.querySelector(".renewal"), [hint, summary].filter(Boolean).join(" · "));
+  row.querySelector(".renewal").title = explanation;
   mark(row, "overdue", isOverdue);
   say(row.querySelector(".age"), holder ? `Held for ${duration(holder.age ?? holder.held)}` : "");
-  if (holder) updateNote(row, holder.note ?? "");
 }
 
 /**
- * Shows a note that a renewal has replaced. If the new note needs more room, it scrolls.
+ * Shows a note that a renewal has replaced. If the new note needs more room, it scrolls, and the
+ * row is marked, because phones show no scroll bar.
  * @param {HTMLLIElement} row
  * @param {string} text
  */
@@ -56,4 +59,5 @@ function updateNote(row, text) {
   if (note.textContent === text) return;
   texts.style.height = `${texts.getBoundingClientRect().height}px`;
   note.textContent = text;
+  mark(row, "cut", note.offsetHeight > texts.offsetHeight);
 }
