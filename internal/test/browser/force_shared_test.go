@@ -111,7 +111,7 @@ func TestNoCheckboxMovesWhileTheDialogIsOpen(t *testing.T) {
 			s.shareWith(pod(2), "almost done")
 			check("new notes", "do not interrupt", "almost done")
 			for note, want := range map[string]string{"do not interrupt": "true", "almost done": "false"} {
-				p.want(choice(note)+`.textContent.includes("Scroll to read the new note")`, want)
+				p.want(choice(note)+`.textContent.includes("Note scrolls")`, want)
 			}
 			unlocks[1]()
 			check("an unlock", fmt.Sprint("Held by ", test.owners-1))

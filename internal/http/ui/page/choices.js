@@ -41,7 +41,7 @@ export function updateChoice(row, holder, isSelected) {
   Object.assign(row.querySelector("input"), { disabled: !holder, checked: Boolean(holder) && isSelected });
   if (holder) updateNote(row, holder.note ?? "");
   const { summary, explanation = "", isOverdue } = holder ? renewalOf(holder) : { summary: "No longer held" };
-  const hint = holder && "cut" in row.dataset && "Scroll to read the new note";
+  const hint = holder && "cut" in row.dataset && "Note scrolls";
   say(row.querySelector(".renewal"), [hint, summary].filter(Boolean).join(" · "));
   row.querySelector(".renewal").title = explanation;
   mark(row, "overdue", isOverdue);
