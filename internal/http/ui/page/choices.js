@@ -39,7 +39,6 @@ export function makeChoices(holders, onChange) {
  */
 export function updateChoice(row, holder, isSelected) {
   Object.assign(row.querySelector("input"), { disabled: !holder, checked: Boolean(holder) && isSelected });
-  if (holder) updateNote(row, holder.note ?? "");
   const { summary, explanation = "", isOverdue } = holder ? renewalOf(holder) : { summary: "No longer held" };
   const hint = holder && "cut" in row.dataset && "Note scrolls";
   say(row.querySelector(".renewal"), [hint, summary].filter(Boolean).join(" · "));
@@ -49,15 +48,21 @@ export function updateChoice(row, holder, isSelected) {
 }
 
 /**
- * Shows a note that a renewal has replaced. If the new note needs more room, it scrolls, and the
- * row is marked, because phones show no scroll bar.
- * @param {HTMLLIElement} row
- * @param {string} text
+ * Shows the notes that renewals have replaced. If a new note needs more room, it scrolls, and its
+ * row is marked, because phones show no scroll bar. Call updateChoice afterwards.
+ * @param {HTMLLIElement[]} rows
+ * @param {(Holder | undefined)[]} holders the holder of each row, or undefined if its hold has ended
  */
-function updateNote(row, text) {
-  const [texts, note] = [row.querySelector(".texts"), row.querySelector(".note")];
-  if (note.textContent === text) return;
-  texts.style.height = `${texts.getBoundingClientRect().height}px`;
-  note.textContent = text;
-  mark(row, "cut", note.offsetHeight > texts.offsetHeight);
+export function updateNotes(rows, holders) {
+  const changed = rows
+    .map((row, i) => ({ row, texts: row.querySelector(".texts"), note: row.querySelector(".note"), text: holders[i]?.note ?? "" }))
+    .filter(({ note, text }, i) => holders[i] && note.textContent !== text);
+  // All rows are measured together, because each measurement after a change lays out the whole list again.
+  const heights = changed.map(({ texts }) => texts.getBoundingClientRect().height);
+  changed.forEach(({ texts, note, text }, i) => {
+    texts.style.height = `${heights[i]}px`;
+    note.textContent = text;
+  });
+  const isCut = changed.map(({ texts, note }) => note.offsetHeight > texts.offsetHeight);
+  changed.forEach(({ row }, i) => mark(row, "cut", isCut[i]));
 }
