@@ -135,6 +135,11 @@ func TestDocumentedRotationDetectsAMissedRevocation(t *testing.T) {
 	list, _ := r.find("token ls")
 	r.expect(list+` | cut -f1 | grep -Eo '^n[123]|^billing$'`, "n1\nbilling\nn2\nn3")
 
+	// The servers that received the file reject the token, and n1 still accepts it.
+	r.expect(`until_all "127.0.0.2:$PORT 127.0.0.3:$PORT" \
+		'with_token billing check invoice/2031 2>&1 | grep "not a valid"' >/dev/null`, "")
+	r.expect("at=127.0.0.1:$PORT with_token billing check invoice/1", "…free…")
+
 	// The next change starts from the file of n2, so the token ends up revoked on every server.
 	add, copyFile := r.find("token new")
 	r.expect(strings.ReplaceAll(add, "root@n1", "root@n2"), "")
