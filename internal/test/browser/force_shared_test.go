@@ -59,10 +59,22 @@ func (s *testServer) openSharedDialog(l screen, owners int) *tab {
 	return p
 }
 
+// corners is an expression for the positions of the dialog's checkboxes.
+const corners = `[...document.querySelectorAll("#force [type=checkbox]")].map((box) => box.getBoundingClientRect()).map(({ x, y }) => [x, y])`
+
+// wantCorners checks the positions of the dialog's checkboxes after the next frame.
+func (p *tab) wantCorners(step, want string) {
+	p.t.Helper()
+	p.js(`window.isDrawn = false, requestAnimationFrame(() => setTimeout(() => isDrawn = true))`)
+	p.want("isDrawn", "true")
+	if got := p.js(corners); got != want {
+		p.t.Fatalf("after %s, the checkboxes are at\n%s, want\n%s", step, got, want)
+	}
+}
+
 func TestNoCheckboxMovesWhileTheDialogIsOpen(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
-	const corners = `[...document.querySelectorAll("#force [type=checkbox]")].map((box) => box.getBoundingClientRect()).map(({ x, y }) => [x, y])`
 	pod := func(i int) string { return runUID(fmt.Sprint("image-resizer-production-7d9c6b5f4-x2k", i)) }
 	for _, test := range []struct {
 		screen
@@ -97,11 +109,7 @@ func TestNoCheckboxMovesWhileTheDialogIsOpen(t *testing.T) {
 			check := func(step string, texts ...string) {
 				t.Helper()
 				p.wantShown("force", texts...)
-				p.js(`window.isDrawn = false, requestAnimationFrame(() => setTimeout(() => isDrawn = true))`)
-				p.want("isDrawn", "true")
-				if got := p.js(corners); got != before {
-					t.Fatalf("after %s, the checkboxes are at\n%s, want\n%s", step, got, before)
-				}
+				p.wantCorners(step, before)
 				for _, id := range []string{"force-key", "force-reason", "force-cancel", "force-do"} {
 					p.want(isOnFirstScreen(`document.getElementById("`+id+`")`), "true")
 				}
@@ -139,6 +147,43 @@ func TestNoCheckboxMovesWhileTheDialogIsOpen(t *testing.T) {
 			p.want(releaseIsDisabled, "true")
 		})
 	}
+}
+
+// A browser may scroll to keep the topmost visible text in place when that text moves.
+func TestNoCheckboxMovesWhenANoteChangesAtTheTopOfTheList(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	for i := range 20 {
+		s.shareWith(fmt.Sprint("gpu-node-", 10+i), "epoch 0")
+	}
+	p := s.openSharedDialog(screen{width: 1280, height: 650}, 20)
+	s.shareWith("gpu-node-12", "epoch 1")
+	p.wantShown("force", "epoch 1")
+	p.js(choice("gpu-node-12") + `.querySelector(".age").scrollIntoView()`)
+	before := p.js(corners)
+	p.wantCorners("scrolling", before)
+
+	s.shareWith("gpu-node-12", strings.Repeat("uploading the checkpoint ", 8))
+	p.wantShown("force", "uploading")
+	p.wantCorners("a longer note", before)
+}
+
+// On a phone in landscape, the whole dialog scrolls, and a new message moves the focused reason.
+func TestNoCheckboxMovesWhenAMessageAppearsOnALowScreen(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	s.shareWith("gpu-node-1", "")
+	s.shareWith("gpu-node-2", "")
+	p := s.openSharedDialog(screen{width: 667, height: 375}, 2)
+	p.js(`document.getElementById("force-do").scrollIntoView()`)
+	before := p.js(corners)
+	p.wantCorners("scrolling", before)
+
+	s.shareWith("gpu-node-3", "")
+	p.wantShown("force", "Now also held by")
+	p.wantCorners("a new owner", before)
 }
 
 func TestDialogTellsTheOwnersOfASharedLockApart(t *testing.T) {
