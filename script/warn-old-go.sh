@@ -7,7 +7,7 @@ set -eu
 
 # For each supported Go release, the oldest patch whose standard library has no known vulnerability
 # that Holdfast can reach. The list is in ascending order.
-for wanted in 1.26.10 1.27.3; do
+for wanted in 1.26.12 1.27.5; do
 	minor=${wanted%.*}
 	# A prerelease such as go1.26rc1 counts as patch 0. A development build has no comparable version.
 	order=$(echo "$1" | awk -F . -v minor="${minor#1.}" -v patch="${wanted##*.}" '
