@@ -24,9 +24,7 @@ const (
 // OuterOwners returns the uids of all "holdfast run" processes that enclose this process, innermost
 // first.
 func OuterOwners() (owners []string) {
-	// Read EnvUID as well as EnvWithin. The innermost enclosing run may be a build before 1.0,
-	// which puts its uid only in EnvUID.
-	for _, uid := range append([]string{os.Getenv(EnvUID)}, strings.Split(os.Getenv(EnvWithin), "\n")...) {
+	for uid := range strings.SplitSeq(os.Getenv(EnvWithin), "\n") {
 		if holdfast.ValidUID(uid) == nil && !slices.Contains(owners, uid) && len(owners) < holdfast.MaxWithin {
 			owners = append(owners, uid)
 		}
