@@ -38,9 +38,9 @@ type Relayed struct {
 	Public  string `json:"public"`
 }
 
-// Relay converts a list for another node. The result is never nil.
+// Relay converts a list for another node.
 func Relay(list []Problem) []Relayed {
-	relayed := []Relayed{}
+	var relayed []Relayed
 	for _, problem := range list {
 		relayed = append(relayed, Relayed{problem.Code, problem.Message, problem.public})
 	}
