@@ -68,7 +68,7 @@ func TestLogGoesOnAfterSealThatFailed(t *testing.T) {
 				files := &faultyFiles{VFS: logFiles()}
 				open := func() *wal.WAL {
 					log, err := wal.Open(dir, wal.WithMetaStore(&metaStore{}), wal.WithLogger(hclog.NewNullLogger()), wal.WithSegmentSize(1<<20),
-						wal.WithSegmentFiler(segmentFiler{segment.NewFiler(dir, zeroedFiles{files}), dir}))
+						wal.WithSegmentFiler(newSegmentFiler(segment.NewFiler(dir, zeroedFiles{files}), dir)))
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -129,7 +129,7 @@ func TestLogGoesOnAfterItsMetadataCouldNotBeWritten(t *testing.T) {
 	}
 	open := func(known types.MetaStore) *wal.WAL {
 		log, err := wal.Open(dir, wal.WithMetaStore(known), wal.WithSegmentSize(4096), wal.WithLogger(hclog.NewNullLogger()),
-			wal.WithSegmentFiler(segmentFiler{segment.NewFiler(dir, zeroedFiles{logFiles()}), dir}))
+			wal.WithSegmentFiler(newSegmentFiler(segment.NewFiler(dir, zeroedFiles{logFiles()}), dir)))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ func Open(dir string, logger *slog.Logger, raftLogger hclog.Logger) (*Log, error
 	closing, stopRetries := context.WithCancel(context.Background())
 	meta := &metaStore{closing: closing, logger: logger}
 	log, err := wal.Open(dir, wal.WithMetaStore(meta), wal.WithLogger(raftLogger),
-		wal.WithSegmentFiler(segmentFiler{segment.NewFiler(dir, zeroedFiles{logFiles()}), dir}))
+		wal.WithSegmentFiler(newSegmentFiler(segment.NewFiler(dir, zeroedFiles{logFiles()}), dir)))
 	if err != nil {
 		stopRetries()
 		meta.Close()

@@ -34,7 +34,7 @@ func writeAt(t *testing.T, name string, b []byte) {
 // smallLog opens a log whose new files are small.
 func smallLog(t *testing.T, dir string) *wal.WAL {
 	t.Helper()
-	log, err := wal.Open(dir, wal.WithMetaStore(&metaStore{}), wal.WithSegmentFiler(segmentFiler{segment.NewFiler(dir, fs.New()), dir}),
+	log, err := wal.Open(dir, wal.WithMetaStore(&metaStore{}), wal.WithSegmentFiler(newSegmentFiler(segment.NewFiler(dir, fs.New()), dir)),
 		wal.WithSegmentSize(4096), wal.WithLogger(hclog.NewNullLogger()))
 	if err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func TestFullFileIsNotReadIntoMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer known.Close()
-	files := segmentFiler{segment.NewFiler(dir, fs.New()), dir}
+	files := newSegmentFiler(segment.NewFiler(dir, fs.New()), dir)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	opened, err := files.Open(state.Segments[0])
@@ -167,7 +167,7 @@ func TestDamagedFullFileStopsStart(t *testing.T) {
 	dir, last := crashWithFullFile(t)
 	wantContinues(t, dir, last)
 	changeFirstFile(t, dir, func(b []byte, end int) { b[end-12] ^= 1 }) // in its last write
-	_, err := wal.Open(dir, wal.WithMetaStore(&metaStore{}), wal.WithSegmentFiler(segmentFiler{segment.NewFiler(dir, fs.New()), dir}))
+	_, err := wal.Open(dir, wal.WithMetaStore(&metaStore{}), wal.WithSegmentFiler(newSegmentFiler(segment.NewFiler(dir, fs.New()), dir)))
 	if err == nil || !strings.Contains(err.Error(), "is damaged after byte") {
 		t.Errorf("opened: %v", err)
 	}
