@@ -35,9 +35,11 @@ type total struct {
 	longest int64
 }
 
+// add adds more to t. The sum stops at maxMillis, which is 139 years, because a much larger sum
+// would fit neither the history file nor a time.Duration.
 func (t *total) add(more total) {
 	t.n += more.n
-	t.waited += more.waited
+	t.waited = min(t.waited+more.waited, maxMillis)
 	t.longest = max(t.longest, more.longest)
 }
 
