@@ -28,7 +28,7 @@ context can stop the work, but it cannot stop a packet that is already in flight
 
 Options modify the request. [Wait] limits the time in the queue. [Note] describes the purpose of the
 lock to the clients that it blocks. [Exp] sets the TTL, which is how long the keys stay locked if
-this process dies.
+this process dies. [TimeLimit] frees the keys if the function hangs.
 
 	err = locks.Do(ctx, holdfast.Keys("deploy"), run, client.Wait(0), client.Note("release 12"))
 	if holdfast.ErrorCode(err) == holdfast.CodeLocked && !client.WorkBegan(err) {
@@ -58,9 +58,9 @@ several of a semaphore's permits. [Path] locks files and directories.
 	return serve(held.Context(), held.Token("shard/7").Version)
 
 Use [Held.Context] for everything that requires the lock. When that context is canceled, its cause
-is [ErrEnded], [ErrNotExtended], [ErrUnlocked], or the cause of the context passed to Hold. The
-client counts the TTL from just before it sent the request, and keeps the last tenth as a safety
-margin.
+is [ErrEnded], [ErrNotExtended], [ErrUnlocked], [ErrTimeLimit], or the cause of the context passed
+to Hold. The client counts the TTL from just before it sent the request, and keeps the last tenth as
+a safety margin.
 
 [Held.Err], and the Err and Done methods of the context, read the clock on every call. A process
 that was stopped, or whose machine was suspended, therefore sees immediately that its lock has

@@ -46,6 +46,8 @@ var optionSamples = []optionSample{
 	{call: "Path(a/)", option: client.Path("a/"), invalid: true},
 	{call: "Path(, one)", option: client.Path("", "one"), invalid: true},
 	{call: "Patience(0)", option: client.Patience(0)},
+	{call: "TimeLimit(1h)", option: client.TimeLimit(time.Hour)},
+	{call: "TimeLimit(0)", option: client.TimeLimit(0), invalid: true},
 	{call: "UID(me)", option: client.UID("me")},
 	{call: "UID(NUL)", option: client.UID("\x00"), invalid: true},
 	{call: "UntilUnlock()", option: client.UntilUnlock()},
@@ -56,13 +58,13 @@ var optionSamples = []optionSample{
 }
 
 // isInvalidPair reports whether a request with these two options must be rejected.
-func isInvalidPair(first, second optionSample) bool {
+func isInvalidPair(first, second optionSample, isElection bool) bool {
 	names := []string{first.name(), second.name()}
-	if slices.Contains(names, "Path") && slices.Contains(names, "UID") {
+	if slices.Contains(names, "Path") && slices.Contains(names, "UID") || isElection && slices.Contains(names, "TimeLimit") {
 		return true
 	}
 	// These options set a single value, and only the last value is used and validated.
-	replaced := names[0] == names[1] && slices.Contains([]string{"Exp", "UID", "Wait"}, names[0])
+	replaced := names[0] == names[1] && slices.Contains([]string{"Exp", "TimeLimit", "UID", "Wait"}, names[0])
 	return second.invalid || first.invalid && !replaced
 }
 
@@ -81,7 +83,7 @@ func TestRepeatedAndReorderedOptionsKeepTheirKeysAndErrors(t *testing.T) {
 				for _, first := range optionSamples {
 					for _, second := range optionSamples {
 						held, err := lock(t.Context(), w.client, []client.Option{first.option, second.option})
-						w.checkOptionPair(first, second, held, err)
+						w.checkOptionPair(first, second, name == "Campaign", held, err)
 						held.Unlock(t.Context())
 						time.Sleep(time.Second) // the period of AtLeast ends
 					}
@@ -92,10 +94,10 @@ func TestRepeatedAndReorderedOptionsKeepTheirKeysAndErrors(t *testing.T) {
 }
 
 // checkOptionPair checks the result of a request for the key x with two options.
-func (w *world) checkOptionPair(first, second optionSample, held *client.Held, err error) {
+func (w *world) checkOptionPair(first, second optionSample, isElection bool, held *client.Held, err error) {
 	w.t.Helper()
 	switch {
-	case isInvalidPair(first, second):
+	case isInvalidPair(first, second, isElection):
 		if holdfast.ErrorCode(err) != holdfast.CodeInvalid {
 			w.t.Errorf("%s, %s: got %v, want %s", first.call, second.call, err, holdfast.CodeInvalid)
 		}
