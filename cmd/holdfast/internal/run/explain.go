@@ -24,7 +24,7 @@ func (c *Command) Explain(err error) error {
 	case strings.HasPrefix(text, `expected "<command>`):
 		return errNoCommand(parse.Context.Selected().Name)
 	case strings.HasPrefix(text, "unknown flag --timeout") && parse.Context.Selected().Name == "run":
-		return exit.UsageError("unknown flag --timeout; use --wait to limit the wait for the lock, or -- timeout 5s COMMAND to limit the command")
+		return exit.UsageError("unknown flag --timeout; use --wait to limit the wait for the lock, or --time-limit to limit the command")
 	case strings.HasPrefix(text, "unknown flag -c"):
 		return exit.UsageError("unknown flag -c; did you mean -- sh -c?")
 	}
