@@ -30,12 +30,22 @@ func TestFailureAndMaximumAgeFitTheTerminal(t *testing.T) {
 	}
 }
 
-func TestRunAfterAFailureIsShownAsARerun(t *testing.T) {
-	retry := holdfast.JobRun{Outcome: holdfast.JobRunning, Machine: "billing-cron-29541725-zt8wq", From: time.Now()}
-	job := holdfast.Job{Name: "billing/invoices", Health: holdfast.HealthFailed, MaxAge: 26 * time.Hour, Last: retry}
-	row := onTerminalOfWidth(t, 80, func() error { return new(Jobs).print([]holdfast.Job{job}) })[1]
-	if want := "failed; rerunning"; !strings.Contains(row, want) || !strings.Contains(row, "zt8wq") {
-		t.Errorf("got %q, want %q and the machine", row, want)
+func TestRunAfterAFailureIsShownAsAWarning(t *testing.T) {
+	failure := holdfast.JobRun{Key: "billing/1", Outcome: holdfast.JobFailed, Failure: "status 3", Machine: "web1", From: time.Now().Add(-time.Hour)}
+	next := holdfast.JobRun{Key: "billing/2", Outcome: holdfast.JobRunning, Machine: "web2", From: time.Now()}
+	job := holdfast.Job{Name: "billing", Health: holdfast.HealthFailed, Last: next, LastFailure: &failure, FailedKeys: 1}
+	var row string
+	said := stderrOf(t, func() error {
+		row = onTerminalOfWidth(t, 80, func() error { return new(Jobs).print([]holdfast.Job{job}) })[1]
+		return nil
+	})
+	for _, want := range []string{"failed (status 3)", "web1", failure.From.Format("15:04:05")} {
+		if !strings.Contains(row, want) {
+			t.Errorf("got %q, want it to contain %q", row, want)
+		}
+	}
+	if want := "holdfast: billing: billing/2 running on web2 since " + localTime(next.From) + "\n"; !strings.Contains(said, want) {
+		t.Errorf("got the warnings %q, want %q", said, want)
 	}
 }
 
