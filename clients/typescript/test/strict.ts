@@ -11,13 +11,13 @@ export async function use({ text, number, signal }: Given): Promise<void> {
   const none = undefined;
   const holdfast = new Holdfast("http://localhost", { patience: number, token: text, headers: none, fetch: none });
   const ask: Ask = { key: "x", mode: none, limit: number };
-  const options: HoldOptions = { uid: text, exp: number, wait: number, mode: none, limit: number, note: text, signal };
+  const options: HoldOptions = { uid: text, exp: number, wait: number, mode: none, limit: number, note: text, timeLimit: number, signal };
   const hold = await holdfast.hold([ask], options);
   await hold.unlock({ signal });
   await holdfast.extend(await holdfast.lock("x", options), { exp: number, signal });
   await holdfast.check("x", { signal });
   await holdfast.list({ prefix: text, uid: text, waited: none, search: text, sort: none, limit: number, after: text, signal });
-  await holdfast.get("x", { signal });
+  (await holdfast.get("x", { signal })).holders[0]?.heard?.toFixed();
   await holdfast.history({ key: text, prefix: text, uid: text, from: none, until: none, limit: number, after: text, signal });
   await holdfast.force("x", { reason: text, maxVersion: number, uid: text, asOf: number, signal });
   await holdfast.once("x", { done: 1, uid: text, exp: number, wait: number, note: text, signal, within: none }, () => {});
