@@ -49,6 +49,7 @@ look() {
 	need python3-celery /usr/bin/python3 -c 'import celery'
 	need python3-gunicorn /usr/bin/python3 -c 'import gunicorn'
 	need python3-django /usr/bin/python3 -c 'import django'
+	need "python3-pytest python3-pytest-xdist python3-pytest-django python3-dotenv" /usr/bin/python3 -c 'import xdist, pytest_django, dotenv' # docs/testing.md
 	need "python3-fastapi python3-uvicorn" /usr/bin/python3 -c 'import fastapi, uvicorn'
 	need python3-psycopg2 /usr/bin/python3 -c 'import psycopg2'
 	need python3-psycopg /usr/bin/python3 -c 'import psycopg'

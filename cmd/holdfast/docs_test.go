@@ -32,7 +32,9 @@ var buildPages = []string{
 
 // typescriptPages lists the pages whose TypeScript is run by the tests of that client, or by
 // internal/test/orms.
-var typescriptPages = []string{"docs/database-writes.md", "docs/jobs-in-applications.md", "docs/typescript.md"}
+var typescriptPages = []string{
+	"docs/database-writes.md", "docs/jobs-in-applications.md", "docs/testing.md", "docs/typescript.md",
+}
 
 // programs lists the optional programs that pages run, with their Debian packages. Node.js is
 // checked separately.
