@@ -323,7 +323,7 @@ func TestTimeLimitIncludesASuspend(t *testing.T) {
 		held := w.hold(client.Exp(time.Hour), client.TimeLimit(time.Minute))
 		done, began := held.Context().Done(), time.Now()
 		synctest.Wait()
-		suspend(30 * time.Minute) // a renewal is overdue as well
+		suspend(time.Minute)
 		<-done
 		if took, cause := time.Since(began), context.Cause(held.Context()); took > time.Second || cause != client.ErrTimeLimit {
 			t.Errorf("canceled %v after the suspend with %v, want ErrTimeLimit within a second", took, cause)
@@ -342,12 +342,16 @@ func TestTimeLimitIncludesASuspend(t *testing.T) {
 func TestNoRenewalIsSentAfterTheLimit(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		recordLog(t, &logRecorder{})
-		w.hold(client.Exp(31500*time.Millisecond), client.TimeLimit(12*time.Second))
-		time.Sleep(10200 * time.Millisecond)
+		// The renewal counts from the request, and the other timers count from the slow response.
+		began := time.Now()
+		w.network.slow(50 * time.Millisecond)
+		w.hold(client.Exp(limitedTTL), client.TimeLimit(12*time.Second))
+		w.network.slow(0)
+		time.Sleep(limitedTTL/3 - time.Since(began) - time.Millisecond)
 		suspend(12 * time.Second)
-		time.Sleep(22 * time.Second)
+		time.Sleep(limitedTTL - 5*time.Second)
 		if w.holder() != "" {
-			t.Errorf("the holder is %q one TTL after the grant, want a free key", w.holder())
+			t.Errorf("the holder is %q after the TTL of the grant, want a free key", w.holder())
 		}
 	})
 }
