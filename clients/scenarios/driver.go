@@ -9,6 +9,7 @@ import (
 	"log"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,6 +21,7 @@ import (
 // work is the hold or job of one owner in a scenario.
 type work struct {
 	name   string
+	hangs  bool // the job ignores its context
 	giveUp context.CancelFunc
 	held   chan *client.Held // contains the hold once it is granted
 	ended  chan error        // receives the result that the job should return
@@ -66,6 +68,7 @@ func main() {
 		w := &work{name: name, held: make(chan *client.Held, 1), ended: make(chan error, 1)}
 		ctx, cancel := context.WithCancel(context.Background())
 		w.giveUp = cancel
+		w.hangs = slices.Contains(words, "hangs=yes")
 		works[name] = w
 		switch verb {
 		case "hold":
@@ -116,7 +119,7 @@ func keysOf(key string, words []string) []holdfast.Ask {
 	return []holdfast.Ask{ask}
 }
 
-// options converts the arguments exp=, wait= and within= to client options.
+// options converts the arguments exp=, wait=, timelimit= and within= to client options.
 func (w *work) options(words []string, works map[string]*work) []client.Option {
 	var options []client.Option
 	for _, word := range words {
@@ -126,6 +129,8 @@ func (w *work) options(words []string, works map[string]*work) []client.Option {
 			options = append(options, client.Exp(milliseconds(value)))
 		case "wait":
 			options = append(options, client.Wait(milliseconds(value)))
+		case "timelimit":
+			options = append(options, client.TimeLimit(milliseconds(value)))
 		case "within":
 			outer := <-works[value].held
 			works[value].held <- outer
@@ -249,6 +254,9 @@ func (w *work) once(ctx context.Context, locks *client.Client, key string, done 
 	ran, err := locks.Once(ctx, key, done, func(ctx context.Context, tokens []holdfast.Token) error {
 		w.watch(ctx, tokens)
 		w.say("works")
+		if w.hangs {
+			return <-w.ended
+		}
 		select {
 		case err := <-w.ended:
 			if err == errLate {
@@ -263,6 +271,8 @@ func (w *work) once(ctx context.Context, locks *client.Client, key string, done 
 	switch {
 	case errors.Is(err, errFailed):
 		w.say("failed")
+	case errors.Is(err, client.ErrTimeLimit):
+		w.say("time_limit")
 	case errors.Is(err, client.ErrLost):
 		w.say("lost")
 	case err != nil:

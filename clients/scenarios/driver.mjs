@@ -27,10 +27,11 @@ function keysOf(key, words) {
 function begin(name, words) {
   const work = { stop: new AbortController() };
   works.set(name, work);
-  const { exp = "10000", wait, within } = optionsIn(words);
+  const { exp = "10000", wait, within, timelimit } = optionsIn(words);
   const options = {
     exp: Number(exp),
     ...(wait && { wait: Number(wait) }),
+    ...(timelimit && { timeLimit: Number(timelimit) }),
     ...(within && { within: [works.get(within).hold.uid] }),
     signal: work.stop.signal,
   };
@@ -118,7 +119,7 @@ async function once(name, key, done, words) {
       };
       work.fail = () => reject(new Error("failed"));
       watchWork(name, tokens, signal);
-      signal.addEventListener("abort", () => reject(signal.reason));
+      if (!optionsIn(words).hangs) signal.addEventListener("abort", () => reject(signal.reason));
       say(name, "works");
     });
   try {

@@ -1,6 +1,7 @@
 """A scenario driver that starts a `holdfast run` process for each owner;
 run.py describes the protocol. It supports only the commands that foreign.py
-and sweep.py need. A standby (`lead`) is a process that waits for its key."""
+and sweep.py need, and a time limit at which the job stops. A standby (`lead`)
+is a process that waits for its key."""
 
 import contextlib
 import os
@@ -18,7 +19,9 @@ read line
 """
 
 # The reports for the exit statuses of `holdfast run`.
-WORDS = {69: "unavailable", 75: "locked", 76: "lost", 77: "done"}
+WORDS = {
+    69: "unavailable", 75: "locked", 76: "lost", 77: "done", 124: "time_limit",
+}
 
 FLAGS = {
     "exp": "--exp={}ms",
@@ -26,6 +29,7 @@ FLAGS = {
     "mode": "--{}",
     "limit": "--limit={}",
     "slots": "--slots={}",
+    "timelimit": "--time-limit={}ms",
 }
 
 
@@ -112,6 +116,8 @@ def main() -> None:
         if verb == "connect":
             os.environ["HOLDFAST_SERVER"] = arguments[0]
             client_flags[:] = [f"--patience={arguments[1]}ms"]
+        elif "hangs=yes" in arguments:
+            say(name, "unsupported")  # a hung command is killed instead
         elif verb in ("hold", "once", "lead"):
             runs[name] = Run(name, verb, *arguments)
         else:

@@ -2,7 +2,7 @@
 protocol. It uses threads, or gevent if that is its argument. With the argument
 "on-lost", it passes that callback, without which a program learns of a loss
 only when it checks. It supports only the commands that foreign.py,
-pause_grid.py and sweep.py need."""
+pause_grid.py, sweep.py and the scenarios of time limits need."""
 
 import ctypes
 import os
@@ -62,6 +62,9 @@ class Work:
             options["on_lost"] = self.on_lost
         for option in given.keys() & {"exp", "wait"}:
             options[option] = int(given[option]) / 1000
+        if "timelimit" in given:
+            options["time_limit"] = int(given["timelimit"]) / 1000
+        self.hangs = "hangs" in given
         if "within" in given:
             options["within"] = works[given["within"]].held
         if "limit" in given:
@@ -78,7 +81,8 @@ class Work:
 
     def on_lost(self) -> None:
         say(f"{self.name}/work", "interrupted")
-        self.commands.put(["unlock"])
+        if not self.hangs:
+            self.commands.put(["unlock"])
 
     def run(self) -> str:
         """Runs the block, and returns the word that reports its result."""

@@ -28,9 +28,11 @@ is 10 s, and the wait has no limit.
     NAME upgrade KEY
                     acquires a shared lock inside NAME's work, upgrades it and
                     releases it; reports NAME granted, or an error code
-    NAME once KEY DONE_MS [exp=MS] [wait=MS]
+    NAME once KEY DONE_MS [exp=MS] [wait=MS] [timelimit=MS] [hangs=yes]
                     runs a job once; reports NAME works when the job starts,
-                    NAME done if it was already complete, or an error code
+                    NAME done if it was already complete, or an error code. The
+                    code is `time_limit` if the job exceeds its time limit. A
+                    job that hangs ignores its cancellation until `finish`.
     NAME finish     makes the job succeed; reports NAME did
     NAME fail       makes the job fail; reports NAME failed
     NAME finish-late
@@ -84,6 +86,10 @@ The runner executes the remaining steps itself:
     free KEY        waits until the key has neither holders nor waiters, which
                     must happen before their TTL runs out
     force KEY       force-releases the key
+    outcomes KEY OUTCOME…
+                    waits until the key's runs have these outcomes in the
+                    history, oldest first. `time_limit` stands for a failure
+                    that names the time limit as its reason.
     server pause, resume, restart; client pause, resume, kill; proxy cut
     client stutter N MS GAP_MS
                     stops the driver N times for MS with SIGSTOP, and lets it

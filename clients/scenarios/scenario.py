@@ -68,6 +68,9 @@ STARTING = (
     b'{"error":"unavailable","message":"the server is starting"}'
 )
 
+# How a library and `holdfast run` record a failure at the time limit.
+TIME_LIMIT_NOTES = "failed with error TimeLimit", "failed with status 124"
+
 SEATS = """
 CREATE TABLE IF NOT EXISTS holdfast_fence (
     key text PRIMARY KEY, version bigint NOT NULL
@@ -263,6 +266,22 @@ class Scenario:
             return not state.holders and not state.waiters
 
         self.wait_until(empty)
+
+    def do_outcomes(self, key: str, *expected: str) -> None:
+        def outcomes() -> tuple[str, ...]:
+            connection = self.request("GET", f"/history?key={key}")
+            runs = json.load(connection.getresponse())["holds"]
+            connection.close()
+            return tuple(
+                "time_limit" if run.get("note") in TIME_LIMIT_NOTES
+                else run.get("outcome", "")
+                for run in reversed(runs)
+            )
+
+        try:
+            self.wait_until(lambda: outcomes() == expected)
+        except AssertionError:
+            raise AssertionError(f"the outcomes are {outcomes()}") from None
 
     def do_force(self, key):
         self.locks.force(key)
