@@ -77,9 +77,9 @@ func (m *timeoutMachine) run(line string) (int, string) {
 	return command.ProcessState.ExitCode(), string(out)
 }
 
-// printedJobsWithTimeout returns the manual's commands for scheduled jobs that use timeout, as shell
-// commands. Each key names the page and the line.
-func printedJobsWithTimeout(t *testing.T) map[string]string {
+// printedJobsWithALimit returns the manual's commands for scheduled jobs that have a time limit, as
+// shell commands. Each key names the page and the line.
+func printedJobsWithALimit(t *testing.T) map[string]string {
 	fromYAML := strings.NewReplacer(", ", " ", "]", "")
 	commands := map[string]string{}
 	for _, p := range docsPages(t) {
@@ -90,7 +90,7 @@ func printedJobsWithTimeout(t *testing.T) map[string]string {
 				}
 				_, args, found := strings.Cut(line, "holdfast run ")
 				scheduled := strings.Contains(args, "--schedule ") || strings.Contains(args, "--done ") || strings.Contains(args, "/running ")
-				if found && scheduled && !b.hidden && strings.Contains(args, " -- timeout ") {
+				if found && scheduled && !b.hidden && (strings.Contains(args, " --time-limit ") || strings.Contains(args, " -- timeout ")) {
 					commands[fmt.Sprintf("%s:%d", filepath.Base(p.path), b.line+i)] = "holdfast run " + args
 				}
 			}
@@ -102,13 +102,13 @@ func printedJobsWithTimeout(t *testing.T) map[string]string {
 func TestPrintedJobsDoNotCountAsDoneUnderBusyBox(t *testing.T) {
 	t.Parallel()
 	needs.Release(t)
-	busybox, gnu := needs.Program(t, "busybox", "busybox"), needs.Program(t, "coreutils", "timeout")
+	busybox := needs.Program(t, "busybox", "busybox")
 	var (
 		jobScript = regexp.MustCompile(`(/opt|\.)/\w+\.sh`)
 		jobName   = regexp.MustCompile(`-k (\w+) --schedule`)
-		limit     = regexp.MustCompile(`( -- timeout \D*)\d+[mh] `)
+		limit     = regexp.MustCompile(`( --time-limit | -- timeout \D*)\d+[mh] `)
 	)
-	commands := printedJobsWithTimeout(t)
+	commands := printedJobsWithALimit(t)
 	if len(commands) < 8 {
 		t.Errorf("found %d commands, want at least 8: %q", len(commands), commands)
 	}
@@ -120,13 +120,14 @@ func TestPrintedJobsDoNotCountAsDoneUnderBusyBox(t *testing.T) {
 			m := newTimeoutMachine(t)
 
 			m.install(busybox, gracefulHangingJob)
-			if status, out := m.run(limit.ReplaceAllString(line, "${1}2s ")); status == 0 {
-				t.Errorf("%s: got status 0 for an unfinished job, want a failure; output: %s", printed, out)
+			if status, out := m.run(limit.ReplaceAllString(line, "${1}2s ")); status != 124 {
+				t.Errorf("%s: got status %d for an unfinished job, want 124; output: %s", printed, status, out)
 			}
 
-			m.install(gnu, "echo the work is finished")
-			if status, out := m.run(line); status != 0 || !strings.Contains(out, "the work is finished") {
-				t.Errorf("%s: got status %d and %q after installing coreutils, want the job to run", printed, status, out)
+			// The next run is for another day, because one of the jobs is tried only once.
+			m.install(busybox, "echo the work is finished")
+			if status, out := m.run(strings.Replace(line, "2020-03-31", "2020-04-01", 1)); status != 0 || !strings.Contains(out, "the work is finished") {
+				t.Errorf("%s: got status %d and %q, want the job to run", printed, status, out)
 			}
 		})
 	}

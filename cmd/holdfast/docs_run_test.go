@@ -142,11 +142,10 @@ func TestDocumentedTimeLimitKillsAHungJob(t *testing.T) {
 	needs.Integration(t)
 	t.Parallel()
 	line := printedText(t, cronPage, `\d (holdfast run -q -k report .*)`)
-	before := printedText(t, cronPage, "SIGTERM, replace `([^`]*)` with")
-	after := printedText(t, cronPage, "SIGTERM, replace `[^`]*` with `([^`]*)`")
+	withTimeout := printedText(t, runReferencePage, "survives SIGTERM, write `([^`]*)`")
 	// The run is for a fixed Tuesday, so that the time of the test does not matter.
 	command := strings.NewReplacer("-k report", "-k report/2020-03-31T02:00Z", "/opt/", "./", "50m", "2s", "1m", "0.2s").
-		Replace(strings.Replace(line, before, after, 1))
+		Replace(strings.Replace(line, "--time-limit 50m --", withTimeout, 1))
 	for name, test := range map[string]struct {
 		script string
 		status int

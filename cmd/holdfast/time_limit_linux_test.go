@@ -171,6 +171,17 @@ func TestRunKillsAMinuteAfterTheTimeLimit(t *testing.T) {
 				t.Errorf("the job was killed after %v, want at least %v", got, want)
 			}
 		},
+		"with the manual's crontab": func(t *testing.T) {
+			line := printedText(t, cronPage, `\d (holdfast run -q -k report .*)`)
+			r := newScriptRun(t, "", "")
+			r.write("report.sh", countTerms)
+			// The run is for a fixed Tuesday, so that the time of the test does not matter.
+			line = strings.NewReplacer("-k report", "-k report/2020-03-31T02:00Z", "/opt/", "sh ", "50m", "6s").Replace(line)
+			r.Path, r.Args = "/bin/sh", []string{"sh", "-c", "exec " + line}
+			r.start().wantStatus(124)
+			r.wantRunning(false, "counter")
+			r.wantLocked("report/running", false)
+		},
 		"unless --kill-after is zero": func(t *testing.T) {
 			r := newScriptRun(t, shortTimeLimit+"--exp 5m --kill-after 0", countTerms).start()
 			r.await("terms", "\n")
