@@ -52,8 +52,8 @@ func TestSearchIgnoresSurroundingSpacesAndExplainsALongText(t *testing.T) {
 	p.want(`document.getElementById("search").validity.valid`, "true")
 }
 
-// After a search that takes two seconds, the UI pauses for 40 seconds, which is longer than the
-// test waits.
+// After three searches that take two seconds each, the UI pauses for 40 seconds, which is longer
+// than the test waits.
 func TestOwnReleaseUpdatesTheSearchResults(t *testing.T) {
 	t.Parallel()
 	needs.Long(t)
@@ -70,6 +70,7 @@ func TestOwnReleaseUpdatesTheSearchResults(t *testing.T) {
 	s.enqueue("ci-8", "", "deploy/production")
 	p := s.browse(at("#search=production")).waitLive()
 	p.wantHolder("deploy/production", "ci-7")
+	p.wantShown("locks-age", "Updated")
 	isFast.Store(true)
 	p.js(row("deploy/production") + `.querySelector(".release").click()`)
 	p.press("host crashed")
