@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -209,4 +210,52 @@ func TestDialogTellsTheOwnersOfASharedLockApart(t *testing.T) {
 	p.confirm()
 	p.wantShown("toast", "Released")
 	s.wantHolders("gpu", first, runUID("web-2"))
+}
+
+// isUnclipped returns an expression for whether the text that matches pattern lies within every
+// element that could clip it. pattern is a JavaScript regular expression.
+func isUnclipped(element, pattern string) string {
+	return `((root, pattern) => {
+		const node = [...root.querySelectorAll("*")].flatMap((e) => [...e.childNodes]).find((n) => pattern.test(n.nodeValue));
+		if (!node) return "no such text";
+		const match = pattern.exec(node.nodeValue), range = new Range();
+		range.setStart(node, match.index);
+		range.setEnd(node, match.index + match[0].length);
+		const text = range.getBoundingClientRect();
+		for (let e = node.parentElement; e !== root; e = e.parentElement) {
+			const box = e.getBoundingClientRect();
+			if (text.right > box.right + 1 || text.bottom > box.bottom + 1) return "clipped: " + e.textContent;
+		}
+		return true;
+	})(` + element + `, ` + pattern + `)`
+}
+
+func TestSharedDialogShowsTheLastRenewalOnAPhone(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	var renewal atomic.Value
+	renewal.Store(`"heard":12000,"due":1188000`)
+	s := serve(t, func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/locks" {
+				next.ServeHTTP(w, r)
+				return
+			}
+			const holder = `{"uid":%q,"version":%d,"mode":"shared","exp":1800000,"held":9000000,%s}`
+			fmt.Fprintf(w, `{"locks":[{"key":"gpu","holders":[`+holder+`,`+holder+`],"waiters":[]}]}`,
+				runUID("web-1"), 1, renewal.Load(), runUID("web-2"), 2, `"heard":754000,"due":446000`)
+		})
+	})
+	p := s.openSharedDialog(screen{width: 360, height: 720}, 2)
+	for _, text := range []string{"/Last renewed 12 min 34 s ago/", "/Renewal due in 7 min 26 s/"} {
+		p.want(isUnclipped(choice("web-2"), text), "true")
+	}
+	before := p.js(corners)
+
+	renewal.Store(`"heard":1954000,"due":-754000`)
+	s.hold("web-1", "gpu") // the event refreshes the dialog
+	for _, text := range []string{"/Last renewed 32 min 34 s ago/", "/12 min 34 s overdue/"} {
+		p.want(isUnclipped(choice("web-1"), text), "true")
+	}
+	p.wantCorners("a missed renewal", before)
 }

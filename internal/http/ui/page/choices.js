@@ -24,9 +24,11 @@ export function makeChoices(holders, onChange) {
     const box = h("input", { type: "checkbox" });
     box.addEventListener("change", () => onChange(uid, box.checked));
     const title = h("span", {}, name(isAmbiguous ? uid : place(uid)), " ", h("span", { className: "fine" }, facts));
+    const renewal = h("p", { className: "fine renewal" }, h("span"), h("span"));
+    mark(renewal, "due", renewalOf(holder).next !== "");
     return h("li", {},
       h("label", { className: "choice", title: visible(uid) }, box, title),
-      h("p", { className: "fine renewal" }),
+      renewal,
       h("div", { className: "texts" }, h("bdi", { className: "note", translate: false }, note), h("p", { className: "fine age" })));
   });
 }
@@ -39,9 +41,11 @@ export function makeChoices(holders, onChange) {
  */
 export function updateChoice(row, holder, isSelected) {
   Object.assign(row.querySelector("input"), { disabled: !holder, checked: Boolean(holder) && isSelected });
-  const { summary, explanation = "", isOverdue } = holder ? renewalOf(holder) : { summary: "No longer held" };
+  const { last, next, explanation = "", isOverdue } = holder ? renewalOf(holder) : { last: "No longer held" };
   const hint = holder && "cut" in row.dataset && "Note scrolls";
-  say(row.querySelector(".renewal"), [hint, summary].filter(Boolean).join(" · "));
+  const [first, second] = row.querySelector(".renewal").children;
+  say(first, next ? [hint, next].filter(Boolean).join(" · ") : last);
+  say(second, next ? last : hint || "");
   row.querySelector(".renewal").title = explanation;
   mark(row, "overdue", isOverdue);
   say(row.querySelector(".age"), holder ? `Held for ${duration(holder.age ?? holder.held)}` : "");
