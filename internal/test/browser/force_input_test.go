@@ -8,6 +8,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
 	"holdfast/internal/test/needs"
 )
@@ -62,4 +63,26 @@ func TestDoubleTapOnReleaseSelectsNoOwner(t *testing.T) {
 			p.wantShown("force-do", "Release 2 of 3")
 		})
 	}
+}
+
+func TestEnterDoesNotPointToADisabledButton(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	unlocks := []func(){s.shareWith("gpu-node-1", ""), s.shareWith("gpu-node-2", "")}
+	p := s.openSharedDialog(desktop, 2)
+	const message = `document.getElementById("force-wrong").textContent`
+	p.press("hangs", kb.Enter)
+	p.wantText(message, "Select an owner to release.")
+	p.js(choice("gpu-node-2") + `.querySelector("input").click()`)
+	p.wantText(message, "")
+	p.press(kb.Enter)
+	p.wantText(message, "To confirm, use the Release button.")
+
+	for _, unlock := range unlocks {
+		unlock()
+	}
+	p.wantShown("force-facts", "No longer held")
+	p.press(kb.Enter)
+	p.wantText(message, "Nothing is left to release.")
 }
