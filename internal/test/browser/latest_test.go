@@ -75,3 +75,15 @@ func TestRecentEventsKeepsFailuresAndExpiriesFromBeforeAGap(t *testing.T) {
 	p.wantShown("latest", "live")
 	p.wantText(problemEvents, "expired deploy,failed billing/1")
 }
+
+func TestRecentEventsShowsTheDateOfAnotherDay(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	s.failAndExpire()
+	p := s.browse(desktop).waitLive()
+	p.wantText(problemEvents, "expired deploy,failed billing/1")
+	p.advanceClock(48 * time.Hour)
+	p.want(`[...document.querySelectorAll("#latest time")].every((time) => /^`+datedTime+`$/.test(time.textContent))`, "true")
+	p.want(`[...document.querySelectorAll("#latest time")].every((time) => time.scrollWidth <= time.clientWidth + 8)`, "true") // 8 is the gap
+}

@@ -23,7 +23,7 @@ export const isLong = (ms) => ms >= 60_000;
 const two = (n, size, large, small) => `${Math.floor(n / size)} ${large}${n % size === 0 ? "" : ` ${n % size} ${small}`}`;
 
 const clock = new Intl.DateTimeFormat("en", { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
-export const timeOfDay = (when) => clock.format(when);
+const timeOfDay = (when) => clock.format(when);
 
 const zoned = new Intl.DateTimeFormat("en", { timeZoneName: "short" });
 
