@@ -86,7 +86,13 @@ func TestRunTimeLimit(t *testing.T) {
 			r.wantCount("stderr", "cannot kill", 1)
 			r.wantLocked("job", false)
 		},
-		"yields to a lost lock": func(t *testing.T) {
+		"yields to a loss that a renewal reveals": func(t *testing.T) {
+			r := newScriptRun(t, shortTimeLimit+"--exp 10s", countTerms).start()
+			r.await("terms", "\n")
+			r.cli("force job --reason test")
+			r.wantStatus(exit.Lost)
+		},
+		"yields to a loss that the unlock reveals": func(t *testing.T) {
 			r := newScriptRun(t, shortTimeLimit+"--exp 5m", countTerms).start()
 			r.await("terms", "\n")
 			r.cli("force job --reason test")
