@@ -100,3 +100,6 @@ for driver; do
 done
 echo "scenarios: Python's schedule with threads"
 $python clients/scenarios/run.py --only 'A schedule' --peer "$work/driver" $python clients/scenarios/driver.py threads
+echo "scenarios: time limits with Python's threads, and with holdfast run"
+$python clients/scenarios/run.py --only 'time limit' --peer "$work/driver" $python clients/scenarios/driver_sync.py on-lost
+$python clients/scenarios/run.py --only 'stops at its time limit' --peer "$work/driver" $python clients/scenarios/driver_run.py
