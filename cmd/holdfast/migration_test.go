@@ -22,8 +22,8 @@ import (
 // A worker is a program that repeatedly takes a lock and increments the Redis key "counter" with a
 // separate read and write, so that increments are lost unless workers exclude each other. It also
 // counts its increments atomically in the key "increments". Its argument selects the locks: redis,
-// both, holdfast, both-native or holdfast-native. It prints a dot for each increment, and exits
-// when its standard input is closed.
+// both, holdfast, both-native, holdfast-native or, in Python, both-without-ttl. It prints a dot for
+// each increment, and exits when its standard input is closed.
 
 // workerPrograms holds the command line of the worker in each language.
 type workerPrograms struct{ python, node, golang []string }
@@ -293,6 +293,18 @@ func TestMigrationFromRedis(t *testing.T) {
 			return counter < increments
 		})
 	})
+}
+
+func TestRollbackToRedisWithLocksWithoutATTL(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	_, python := installPythonWorker(t)
+	c := startRedisCluster(t)
+	c.startHAProxy(t, deployFile(t, "haproxy.cfg"))
+	f := startFleet(t, c, "holdfast", python, python)
+	f.deploy("both-without-ttl")
+	f.deploy("redis")
+	f.stopAndCheck()
 }
 
 func TestRedisClientsKeepRunningWhileTokensAndTLSAreEnabled(t *testing.T) {

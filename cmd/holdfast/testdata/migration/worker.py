@@ -20,6 +20,7 @@ PAUSE = 0.02
 lock = {
     "redis": lambda: cache.lock(NAME, timeout=TTL),
     "both": lambda: both.locked(NAME, TTL),
+    "both-without-ttl": lambda: both.locked(NAME, None),
     "holdfast": lambda: locks.lock(NAME, timeout=TTL),
     "both-native": lambda: both_native.locked(NAME, TTL),
     "holdfast-native": lambda: both_native.holdfast.hold(NAME),
