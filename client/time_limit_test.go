@@ -318,6 +318,31 @@ func TestTimeLimitStopsRenewalsAfterAnOutage(t *testing.T) {
 	}
 }
 
+// A limit that stayed armed after such an unlock would poll without a pause once the TTL had passed.
+func TestLockThatEndsBeforeItsLimitDisarmsIt(t *testing.T) {
+	for want, end := range map[error]func(*world) error{
+		client.ErrUnlocked: func(w *world) error { return w.hold(client.UID("a")).Unlock(w.t.Context()) },
+		client.ErrEnded: func(w *world) error {
+			_, err := w.client.Force(w.t.Context(), holdfast.ForceRequest{Key: "x"})
+			return err
+		},
+	} {
+		withDoAndOnce(t, func(t *testing.T, w *world, call limitedCall, _ bool) {
+			err := call(func(context.Context) error {
+				time.Sleep(workLimit - 10*time.Second)
+				if err := end(w); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(11 * time.Second)
+				return errors.New("late")
+			}, client.UID("a"))
+			if !errors.Is(err, want) || errors.Is(err, client.ErrTimeLimit) {
+				t.Errorf("got %q, want %q without ErrTimeLimit", err, want)
+			}
+		})
+	}
+}
+
 func TestTimeLimitIncludesASuspend(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		held := w.hold(client.Exp(time.Hour), client.TimeLimit(time.Minute))
