@@ -80,6 +80,11 @@ func TestRunTimeLimit(t *testing.T) {
 			}
 			r.wantStatus(124)
 		},
+		"exits although stderr stays blocked, so that an outer run can end": func(t *testing.T) {
+			r := newScriptRun(t, shortTimeLimit+"--exp 5m", "exec sleep 600")
+			_, r.Stderr = fullPipe(t)
+			r.start().wantStatus(124)
+		},
 		"releases the lock of an unkillable command after --kill-after": func(t *testing.T) {
 			r := newScriptRun(t, shortTimeLimit+"--exp 5m --kill-after 100ms", "exec "+otherUsersProcess, withoutCapKill(t)...).start()
 			r.wantStatus(124)

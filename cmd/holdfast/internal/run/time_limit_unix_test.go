@@ -48,7 +48,7 @@ func TestKillDeadlineAtTheTimeLimit(t *testing.T) {
 			g.scheduleKill(never)
 			time.Sleep(time.Hour)
 			g.enforceTimeLimit()
-			g.printing.Wait()
+			g.awaitTimeLimitReport()
 			got := never
 			if g.kill.C != nil {
 				got = g.kill.at.Sub(start)
