@@ -23,7 +23,8 @@ suite("package", { timeout: 600_000 }, () => {
     cpSync(client, clone, { recursive: true, filter: (file) => !built.includes(relative(client, file)) });
     cpSync(join(client, "../../LICENSE"), join(directory, "clone/LICENSE"));
     symlinkSync(join(client, "node_modules"), join(clone, "node_modules"), "junction"); // saves another npm ci
-    const [packed] = JSON.parse(node(clone, npm, "pack", "--json", "--pack-destination", directory));
+    // npm 11 prints an array of packages, and npm 12 an object with their names as keys.
+    const [packed] = Object.values(JSON.parse(node(clone, npm, "pack", "--json", "--pack-destination", directory)));
     files = packed.files.map(({ path }) => path);
     program = join(directory, "program");
     mkdirSync(program);
