@@ -17,7 +17,10 @@ const ways = [
     return hold.signal;
   },
   (key) => {
-    const overrun = (signal) => once(signal, "abort").then(() => Promise.reject(signal));
+    const overrun = async (signal) => {
+      if (!signal.aborted) await once(signal, "abort");
+      throw signal;
+    };
     return holdfast.withLock(key, { ...options, timeLimit: 1 }, overrun).catch((error) => error.cause);
   },
 ];
@@ -47,4 +50,5 @@ const sample = await finishLocks(10_000);
 holdfast.close();
 const growth = (await heapSize()) - before;
 const timers = process.getActiveResourcesInfo().filter((type) => type === "Timeout").length;
-console.log(JSON.stringify({ timers, signals: sample.filter((reference) => reference.deref()).length, growth }));
+const report = JSON.stringify({ timers, signals: sample.filter((reference) => reference.deref()).length, growth });
+process.stdout.write(report, () => process.exit()); // A timer that is left would keep the process running.

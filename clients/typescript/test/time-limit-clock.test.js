@@ -98,6 +98,20 @@ suite("the clock of a time limit", { timeout }, () => {
     assert.deepEqual([lastRenewal("x"), hold.signal.reason.code], [undefined, "time_limit"]);
   });
 
+  test("calls a listener that is added just after the limit, to a signal that was not aborted yet", async (t) => {
+    const { holdfast, advance } = startVirtual(t);
+    const hold = await holdfast.hold("x", { exp: 9_000, timeLimit: 500 });
+    assert.equal(hold.signal.aborted, false);
+    const later = Date.now() + 500;
+    const { mock } = t.mock.method(Date, "now", () => later);
+    const listener = t.mock.fn();
+    hold.signal.addEventListener("abort", listener);
+    mock.restore();
+    await advance(500);
+    assert.equal(listener.mock.callCount(), 1);
+    await hold.unlock();
+  });
+
   test("stops the renewals that continue after a loss in an outage", async (t) => {
     const outage = ({ at }) => at > 1_000 && at < 12_000 && Promise.reject(new TypeError("fetch failed"));
     const { holdfast, advance, lastRenewal, warnings } = startVirtual(t, outage);

@@ -233,7 +233,6 @@ suite("hung work", { timeout }, () => {
 
 test("ten thousand finished locks with time limits leave no timer or memory behind", { timeout: 5 * timeout }, async (t) => {
   const program = fileURLToPath(new URL("finished-limits.js", import.meta.url));
-  // A timer that is left would also keep the process running.
   const { stdout } = await promisify(execFile)(process.execPath, ["--expose-gc", program, (await serve(t)).url], { signal: t.signal });
   const { timers, signals, growth } = JSON.parse(stdout);
   assert.deepEqual({ timers, signals }, { timers: 0, signals: 0 });
