@@ -41,12 +41,12 @@ export class TimeLimit {
 
   /** Returns the number of ms until the limit, or Infinity if it was stopped or has been reached. */
   left(): number {
-    return this.#stopped || this.#error ? Infinity : this.#ms - elapsed(this.#began);
+    return this.#stopped || this.#error ? Infinity : Math.max(0, this.#ms - elapsed(this.#began));
   }
 
   /** Reads the clock, and returns the error of the limit if it has been reached. */
   reached(): HoldfastError | undefined {
-    if (this.left() <= 0) this.#error = new HoldfastError("time_limit", `the work exceeded its time limit of ${this.#ms} ms`);
+    if (this.left() === 0) this.#error = new HoldfastError("time_limit", `the work exceeded its time limit of ${this.#ms} ms`);
     return this.#error;
   }
 

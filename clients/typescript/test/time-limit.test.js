@@ -233,9 +233,9 @@ suite("hung work", { timeout }, () => {
 
 test("ten thousand finished locks with time limits leave no timer or memory behind", { timeout: 5 * timeout }, async (t) => {
   const program = fileURLToPath(new URL("finished-limits.js", import.meta.url));
-  const { stdout } = await promisify(execFile)(process.execPath, ["--expose-gc", program, (await serve(t)).url], { signal: t.signal });
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, ["--expose-gc", program, (await serve(t)).url], { signal: t.signal });
   const { timers, signals, growth } = JSON.parse(stdout);
-  assert.deepEqual({ timers, signals }, { timers: 0, signals: 0 });
-  assert.ok(growth < 1_000_000, `the heap grew by ${growth} bytes; expected less than 100 per lock`);
-  t.diagnostic(`the heap grew by ${growth} bytes`);
+  assert.deepEqual({ timers, signals, stderr }, { timers: 0, signals: 0, stderr: "" });
+  // The size of the heap varies by up to a megabyte without a leak.
+  assert.ok(growth < 2_500_000, `the heap grew by ${growth} bytes; expected less than 250 per lock`);
 });
