@@ -8,6 +8,7 @@
 #   kubectl delete statefulset holdfast
 #
 # Wait for the longest TTL that your programs use, so that locks granted after the backup expire.
+# Stop the programs that hold Redis locks without a TTL, because those locks never expire.
 # Then apply deploy/kubernetes/tls/nodes or deploy/kubernetes/nodes, as for the first deployment.
 resources:
   - ../nodes

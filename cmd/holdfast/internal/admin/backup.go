@@ -90,7 +90,8 @@ than those of the original service, so protected resources still reject stale ow
 
 Before you start the restored server, leave the original service stopped for the longest
 TTL that your programs use, so that locks granted after the backup have expired. For a
-job, that TTL is --exp, not --done.
+job, that TTL is --exp, not --done. Also stop the programs that hold Redis locks without
+a TTL.
 
 A job that succeeded after the backup is no longer marked as done, so it can run again.
 Check which jobs are affected before you resume their schedulers.
@@ -126,7 +127,7 @@ func (c *Restore) Run() error {
 		return err
 	}
 	fmt.Fprintln(os.Stderr, "holdfast: before you start the restored server, leave the original service stopped for the longest TTL "+
-		"that your programs use (for a job, that is --exp, not --done)")
+		"that your programs use (for a job, that is --exp, not --done), and stop the programs that hold Redis locks without a TTL")
 	fmt.Fprintln(os.Stderr, "holdfast: jobs that succeeded after the backup can run again; check them before you resume their schedulers")
 	return nil
 }
