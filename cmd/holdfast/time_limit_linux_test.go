@@ -85,6 +85,13 @@ func TestRunTimeLimit(t *testing.T) {
 			_, r.Stderr = fullPipe(t)
 			r.start().wantStatus(124)
 		},
+		"exits after a loss although stderr stays blocked": func(t *testing.T) {
+			r := newScriptRun(t, "--time-limit 1h --exp 10s", "exec 2>/dev/null; "+countTerms)
+			_, r.Stderr = fullPipe(t)
+			r.start().pid("counter")
+			r.cli("force job --reason test")
+			r.wantStatus(exit.Lost)
+		},
 		"releases the lock of an unkillable command after --kill-after": func(t *testing.T) {
 			r := newScriptRun(t, shortTimeLimit+"--exp 5m --kill-after 100ms", "exec "+otherUsersProcess, withoutCapKill(t)...).start()
 			r.wantStatus(124)
