@@ -112,6 +112,22 @@ suite("the clock of a time limit", { timeout }, () => {
     await hold.unlock();
   });
 
+  test("sets no negative delay if the grace period ends between two readings of the clock", async (t) => {
+    const { holdfast, advance } = startVirtual(t);
+    const timers = t.mock.method(globalThis, "setTimeout").mock;
+    for (let readings = 1; readings <= 10; readings++) {
+      const hold = await holdfast.hold("x", { exp: 9_000, timeLimit: 500 });
+      await advance(500);
+      let now = Date.now() + hold.left() - 2 * readings + 1;
+      const clock = t.mock.method(Date, "now", () => (now += 2) - 2).mock;
+      t.mock.timers.tick(1_000);
+      clock.restore();
+      await advance(9_000);
+    }
+    timers.restore();
+    assert.deepEqual(timers.calls.map((call) => call.arguments[1]).filter((delay) => delay < 0), []);
+  });
+
   test("stops the renewals that continue after a loss in an outage", async (t) => {
     const outage = ({ at }) => at > 1_000 && at < 12_000 && Promise.reject(new TypeError("fetch failed"));
     const { holdfast, advance, lastRenewal, warnings } = startVirtual(t, outage);
