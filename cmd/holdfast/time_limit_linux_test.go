@@ -92,6 +92,22 @@ func TestRunTimeLimit(t *testing.T) {
 			r.cli("force job --reason test")
 			r.wantStatus(exit.Lost)
 		},
+		"exits after a loss that only the unlock reveals, although stderr stays blocked": func(t *testing.T) {
+			r := newScriptRun(t, "--time-limit 1h --exp 1h", countTerms)
+			_, r.Stderr = fullPipe(t)
+			r.start().pid("counter")
+			r.cli("force job --reason test")
+			r.finish()
+			r.wantStatus(exit.Lost)
+		},
+		"exits after a failed unlock although stderr stays blocked": func(t *testing.T) {
+			r := newScriptRun(t, "--time-limit 1h --exp 1h", countTerms)
+			_, r.Stderr = fullPipe(t)
+			r.start().pid("counter")
+			r.server.GoAway()
+			r.finish()
+			r.wantStatus(0)
+		},
 		"releases the lock of an unkillable command after --kill-after": func(t *testing.T) {
 			r := newScriptRun(t, shortTimeLimit+"--exp 5m --kill-after 100ms", "exec "+otherUsersProcess, withoutCapKill(t)...).start()
 			r.wantStatus(124)

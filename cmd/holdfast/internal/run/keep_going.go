@@ -5,8 +5,6 @@ package run
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -109,15 +107,7 @@ func (g *supervisor) endOutage(r acquireResult) {
 
 // printMessage prints message to stderr. If the write blocks, it returns after printTimeout.
 func (g *supervisor) printMessage(message string) {
-	printed := make(chan struct{})
-	go func() {
-		defer close(printed)
-		fmt.Fprintln(os.Stderr, "holdfast:", message)
-	}()
-	select {
-	case <-printed:
-	case <-time.After(printTimeout):
-	}
+	printWithin(printTimeout, "holdfast: "+message+"\n")
 }
 
 // releaseBestEffort makes a brief attempt to release the keys. It is used when the command has

@@ -5,8 +5,6 @@ package run
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"time"
 
 	"holdfast"
@@ -58,7 +56,7 @@ func (c *Command) release(locks *client.Client, g *supervisor, remaining time.Du
 	extension, err := locks.Extend(ctx, holdfast.ExtendRequest{UID: g.held.UID(), Tokens: tokens, Exp: remaining})
 	switch {
 	case err != nil:
-		fmt.Fprintf(os.Stderr, "holdfast: could not renew the lock, so it may expire before --at-least %v has passed: %s\n", c.AtLeast, connect.Message(err))
+		c.warnf("holdfast: could not renew the lock, so it may expire before --at-least %v has passed: %s\n", c.AtLeast, connect.Message(err))
 	case len(extension.Tokens) < len(tokens):
 		c.unlock(g.held) // some of the keys are lost, so release the others
 		return true

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -39,7 +38,7 @@ func (c *Command) warnIfScheduleIsMissing(ctx context.Context, locks *client.Cli
 	// use very little of it.
 	select {
 	case text := <-warning:
-		printWarning(text)
+		c.printWarning(text)
 	case <-time.After(held.Left() / 100):
 		c.lateWarning = warning
 	}
@@ -49,13 +48,13 @@ func (c *Command) warnIfScheduleIsMissing(ctx context.Context, locks *client.Cli
 // warning, if any.
 func (c *Command) printLateWarning() {
 	if c.lateWarning != nil {
-		printWarning(<-c.lateWarning)
+		c.printWarning(<-c.lateWarning)
 	}
 }
 
-func printWarning(line string) {
+func (c *Command) printWarning(line string) {
 	if line != "" {
-		fmt.Fprint(os.Stderr, line)
+		c.warnf("%s", line)
 	}
 }
 
