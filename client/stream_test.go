@@ -579,25 +579,9 @@ func TestStreamClosesIfItsCloseFrameIsBlocked(t *testing.T) {
 		release := w.network.hold()
 		defer release()
 		go w.client.Close()
-		time.Sleep(2 * time.Second)
-		if open := w.network.open(); open != 0 {
-			t.Errorf("%d connections are open 2 s after Close, want 0", open)
-		}
-	})
-}
-
-// If Close held a mutex while its close frame is blocked, this test would hang, because virtual time
-// does not advance while a goroutine waits for a mutex.
-func TestCloseHoldsNoMutexWhileItsCloseFrameIsBlocked(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, w *world) {
-		if _, err := w.client.Check(t.Context(), []string{"x"}); err != nil {
-			t.Fatal(err)
-		}
-		release := w.network.hold()
-		defer release()
-		go w.client.Close()
 		synctest.Wait()
-		w.client.Close()
+		// This call hangs if the first one holds a mutex, because waiting for it stops virtual time.
+		go w.client.Close()
 		time.Sleep(2 * time.Second)
 		if open := w.network.open(); open != 0 {
 			t.Errorf("%d connections are open 2 s after Close, want 0", open)
