@@ -18,6 +18,7 @@ func TestEventRoundTrip(t *testing.T) {
 		{ID: 8, Type: holdfast.EventWaiting, Key: "x", UID: "u"},
 		{ID: 9, Type: holdfast.EventForced, Key: "x", UID: "u", Version: 1, Reason: "stuck"},
 		{ID: 10, Type: holdfast.EventGap},
+		{ID: 11, Type: holdfast.EventGranted, Key: "x", UID: "u", Version: 2, Exp: time.Hour, NoTTL: true},
 	} {
 		frame := string(AppendEvent(nil, e))
 		parts := map[string]string{}
