@@ -18,7 +18,10 @@ import (
 func allPages(t *testing.T) []*page {
 	t.Helper()
 	pages := docsPages(t)
-	for _, path := range []string{"CONTRIBUTING.md", "SECURITY.md", "clients/typescript/README.md"} {
+	for _, path := range []string{
+		"CONTRIBUTING.md", "SECURITY.md", "clients/typescript/README.md",
+		"internal/DOCUMENTATION.md", "internal/test/TESTING.md", "script/RELEASING.md",
+	} {
 		p, err := readPage(filepath.Join("../..", path))
 		if err != nil {
 			t.Fatal(err)

@@ -1,4 +1,4 @@
-// Package needs assigns tests to the tiers that CONTRIBUTING.md describes.
+// Package needs assigns tests to the tiers that internal/test/TESTING.md describes.
 //
 // make test runs go test -short, which skips every test that calls [Integration], [Long],
 // [Release], [Program] or [Packages]. Plain go test runs those tests too, but skips the ones whose
