@@ -85,6 +85,13 @@ func TestRunTimeLimit(t *testing.T) {
 			_, r.Stderr = fullPipe(t)
 			r.start().wantStatus(124)
 		},
+		"starts the command although its warning about setsid is blocked": func(t *testing.T) {
+			r := newScriptRun(t, "--time-limit 1h --exp 5m", "")
+			r.Args = append(r.Args[:len(r.Args)-3], "setsid", "sh", "idle.sh", "daemon") // instead of sh -c SCRIPT
+			_, r.Stderr = fullPipe(t)
+			r.start().wantStatus(0)
+			r.wantRunning(true, "daemon")
+		},
 		"exits after a loss although stderr stays blocked": func(t *testing.T) {
 			r := newScriptRun(t, "--time-limit 1h --exp 10s", "exec 2>/dev/null; "+countTerms)
 			_, r.Stderr = fullPipe(t)
