@@ -3,6 +3,7 @@
 package main
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -60,6 +61,44 @@ func TestDocumentedPipelineStepEndsWithoutItsLock(t *testing.T) {
 	for _, shell := range scriptShells {
 		m.expect(76, shell+" step.sh >step.log")
 		m.expect(1, "grep migrating step.log")
+	}
+}
+
+func TestDocumentedSelfLockingScriptKeepsItsShellOptions(t *testing.T) {
+	needs.Integration(t)
+	t.Parallel()
+	for _, shell := range []string{"dash", "bash", "busybox"} {
+		t.Run(shell, func(t *testing.T) {
+			path := needs.Program(t, shell, shell)
+			m := newJobMachine(t)
+			// The shell becomes the machine's sh. Only the instruction for Bash changes the script.
+			name := "sh"
+			if shell == "bash" {
+				name = "bash"
+			}
+			if err := os.Symlink(path, filepath.Join(m.dir, name)); err != nil {
+				t.Fatal(err)
+			}
+			script := strings.NewReplacer("-- sh ", "-- "+name+" ", `echo "deploying $1"`, `false; echo "$HOLDFAST_KEYS $1" >>deployed`).
+				Replace(printedFile(t, ciPage, "deploy.sh"))
+			for _, test := range []struct {
+				options, args string
+				status        int
+				deployed      string
+			}{
+				{"", "-x", 0, "deploy -x\n"},
+				{"-e", "13", 1, ""},
+				{"-eu", "13", 1, ""},
+				{"-u", "13", 0, "deploy 13\n"},
+			} {
+				m.install("deployed", "")
+				m.install("deploy.sh", strings.Replace(script, "#!/bin/sh", "#!"+filepath.Join(m.dir, name)+" "+test.options, 1))
+				status := m.start("./deploy.sh " + test.args).status()
+				if got := m.read("deployed"); status != test.status || got != test.deployed {
+					t.Errorf("with the options %q: got status %d and %q, want %d and %q", test.options, status, got, test.status, test.deployed)
+				}
+			}
+		})
 	}
 }
 
