@@ -2,7 +2,11 @@
 // monotonic clock omits that time on Linux and macOS.
 package clock
 
-import "time"
+import (
+	"time"
+
+	"holdfast/internal/platform/bootclock"
+)
 
 // Instant is a point in time that is useful only for measuring durations.
 type Instant struct {
@@ -13,13 +17,13 @@ type Instant struct {
 // SinceBoot reads the clock that keeps running during a suspend. Tests replace it.
 var SinceBoot = sinceBootInRealTime
 
-// sinceBootInRealTime is like sinceBoot, but returns zero in the virtual time of package
+// sinceBootInRealTime is like [bootclock.Now], but returns zero in the virtual time of package
 // testing/synctest. A real pause of the process would otherwise advance a test's time.
 func sinceBootInRealTime() time.Duration {
 	if now := time.Now(); now == now.Round(0) { // only virtual time lacks a monotonic reading
 		return 0
 	}
-	return sinceBoot()
+	return bootclock.Now()
 }
 
 // Now returns the current instant.

@@ -27,12 +27,6 @@ func TestTimeLimitCountsSuspendedTime(t *testing.T) {
 	})
 }
 
-func TestBootClockCanBeRead(t *testing.T) {
-	if got := sinceBoot(); got <= 0 {
-		t.Errorf("got %v, want a positive time", got)
-	}
-}
-
 func TestKillDeadlineAtTheTimeLimit(t *testing.T) {
 	for name, test := range map[string]struct {
 		killAfter *time.Duration

@@ -1,7 +1,7 @@
-package clock
+package bootclock
 
 import "golang.org/x/sys/unix"
 
 // Go's monotonic clock is mach_absolute_time, which stops while the machine is suspended.
 // CLOCK_MONOTONIC_RAW is mach_continuous_time, which does not.
-const bootClock = unix.CLOCK_MONOTONIC_RAW
+const clockID = unix.CLOCK_MONOTONIC_RAW
