@@ -166,12 +166,14 @@ func TestReplicaIsNotRead(t *testing.T) {
 	lock(t, s, "a", "x", time.Minute)
 	position := s.enqueue(t, "b", "x", "1")
 	old := withoutBackground(t, redistest.StartReplica(t, primary, 0), clocked, "here")
+	old.CountPrefixes([]string{"x"})
 	token := holdfast.Token{Key: "free", Version: 1}
 	for name, call := range map[string]func() error{
 		"check":              func() error { _, err := old.Check(t.Context(), []string{"x"}); return err },
 		"get":                func() error { _, err := old.Get(t.Context(), "x"); return err },
 		"list":               func() error { _, err := old.List(t.Context(), holdfast.ListRequest{}); return err },
 		"count":              func() error { _, err := old.Count(t.Context()); return err },
+		"prefix usage":       func() error { _, err := old.PrefixUsage(t.Context()); return err },
 		"force a free key":   func() error { _, err := old.Force(t.Context(), holdfast.ForceRequest{Key: "free"}); return err },
 		"the server's queue": func() error { _, err := old.waiters.positions(t.Context()); return err },
 		"a slice":            func() error { _, err := old.run(t.Context(), old.scripts.slice, "x", "held", "0"); return err },
