@@ -1,10 +1,12 @@
 // Runs the files of docs/testing.md with Vitest, in a project whose settings name the developer's own server.
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
-import { test } from "node:test";
+import { text as readAll } from "node:stream/consumers";
+import { after, afterEach, before, beforeEach, suite, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { serveHTTP, timeout, until } from "./server.js";
@@ -37,40 +39,139 @@ import { test } from "vitest";
 test.skip("is skipped", () => {});
 `;
 
-test("the examples of docs/testing.md pass with parallel workers", { timeout: 10 * timeout }, async (t) => {
-  const project = mkdtempSync(join(tmpdir(), "holdfast-"));
-  t.after(() => rmSync(project, { recursive: true, force: true }));
-  // Vitest is not a dependency of the client, because users would download it whenever they run `npm pack`.
-  cpSync(join(client, "test/application"), project, { recursive: true });
-  await run("npm", ["ci", "--silent", "--ignore-scripts", "--prefer-offline"], { cwd: project });
-  // Vite would treat a linked package as source code, so the client is copied.
-  for (const name of ["package.json", "dist"]) cpSync(join(client, name), join(project, "node_modules/holdfast-client", name), { recursive: true });
+// The mock is still in place when the setup's hook runs.
+const mockTest = `
+import { expect, test, vi } from "vitest";
 
-  const requests = [];
-  const ownServer = await serveHTTP(t, (request, response) => {
-    requests.push(request.url);
-    response.writeHead(400).end();
-  });
-  // The server does not start with either of the first two settings.
-  const settings = { MAX_WAIT: "30", NODE_ID: "1", HOLDFAST_SERVER: ownServer, HOLDFAST_TOKEN: "the-token-of-the-developer" };
-  const files = {
-    ...printed,
-    ".env": Object.entries(settings).map(([name, value]) => `${name}=${value}\n`).join(""),
-    "vitest.config.js": 'export default { test: { setupFiles: ["./lock-server.ts"] } };\n',
-    "same-keys.test.ts": printed["billing.test.ts"],
-    "reset.test.ts": resetTest,
-    "skipped.test.ts": skippedTest,
-  };
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text);
-
-  const temporary = join(project, "tmp");
-  mkdirSync(temporary);
-  const env = { ...settings, PATH: dirname(process.env.HOLDFAST_TEST_SERVER) + delimiter + process.env.PATH, TMPDIR: temporary, NO_COLOR: "1" };
-  const vitest = ["node_modules/vitest/vitest.mjs", "run", "--maxWorkers=2", `--testTimeout=${timeout}`, `--hookTimeout=${timeout}`];
-  const { stdout } = await run(process.execPath, vitest, { cwd: project, env });
-
-  assert.match(stdout, /Tests +8 passed \| 1 skipped/);
-  assert.deepEqual(requests, [], "the developer's server received requests");
-  // The script removes its directory after it has signaled its server.
-  await until(() => !readdirSync(temporary).some((name) => name.startsWith("tmp.")));
+test("mocks fetch", async () => {
+  vi.stubGlobal("fetch", vi.fn(async () => Response.json({ paid: true })));
+  expect(await (await fetch("http://payments.invalid")).json()).toEqual({ paid: true });
 });
+`;
+
+const slowTest = `
+import { writeFileSync } from "node:fs";
+import { test } from "vitest";
+
+test("is slow", { timeout: 600_000 }, () => new Promise(() => writeFileSync("started", "")));
+`;
+
+suite("the setup of docs/testing.md", { timeout: 20 * timeout }, () => {
+  let project;
+  let temporary;
+
+  before(async () => {
+    project = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-")));
+    temporary = join(project, "tmp");
+    // Vitest is not a dependency of the client, because users would download it whenever they run `npm pack`.
+    cpSync(join(client, "test/application"), project, { recursive: true });
+    await run("npm", ["ci", "--silent", "--ignore-scripts", "--prefer-offline"], { cwd: project });
+    // Vite would treat a linked package as source code, so the client is copied.
+    for (const name of ["package.json", "dist"]) cpSync(join(client, name), join(project, "node_modules/holdfast-client", name), { recursive: true });
+    write({
+      ...printed,
+      "vitest.config.js": 'export default { test: { setupFiles: ["./lock-server.ts"] } };\n',
+      "same-keys.test.ts": printed["billing.test.ts"],
+      "reset.test.ts": resetTest,
+      "skipped.test.ts": skippedTest,
+      "mock.test.ts": mockTest,
+      "slow.test.ts": slowTest,
+    });
+  });
+  beforeEach(() => mkdirSync(temporary));
+  afterEach(() => {
+    for (const pid of servers()) kill(pid);
+    for (const name of [temporary, join(project, "started")]) rmSync(name, { recursive: true, force: true });
+  });
+  after(() => rmSync(project, { recursive: true, force: true }));
+
+  function write(files) {
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text);
+  }
+
+  /** Returns the process IDs of the scripts and their servers. It finds them by their working directory, and only on Linux. */
+  function servers() {
+    if (process.platform !== "linux") return [];
+    return readdirSync("/proc").map(Number).filter((pid) => {
+      try {
+        return dirname(readlinkSync(`/proc/${pid}/cwd`)) === temporary;
+      } catch {
+        return false;
+      }
+    });
+  }
+
+  /**
+   * Starts Vitest in its own process group, as a shell does. `finish` waits for it, and returns its exit status and output. It checks
+   * that the developer's server was not contacted, and that the test servers are cleaned up.
+   */
+  async function start(t, args, PATH = dirname(process.env.HOLDFAST_TEST_SERVER) + delimiter + process.env.PATH) {
+    const requests = [];
+    const ownServer = await serveHTTP(t, (request, response) => {
+      requests.push(request.url);
+      response.writeHead(400).end();
+    });
+    // The server does not start with either of the first two settings.
+    const settings = { MAX_WAIT: "30", NODE_ID: "1", HOLDFAST_SERVER: ownServer, HOLDFAST_TOKEN: "the-token-of-the-developer" };
+    write({ ".env": Object.entries(settings).map(([name, value]) => `${name}=${value}\n`).join("") });
+
+    const env = { ...settings, PATH, TMPDIR: temporary, NO_COLOR: "1" };
+    const command = ["node_modules/vitest/vitest.mjs", "run", "--maxWorkers=2", `--testTimeout=${timeout}`, `--hookTimeout=${timeout}`];
+    const vitest = spawn(process.execPath, [...command, ...args], { cwd: project, env, detached: true });
+    const ended = Promise.all([once(vitest, "exit"), readAll(vitest.stdout), readAll(vitest.stderr)]);
+    let finished = false;
+    t.after(() => finished || kill(-vitest.pid));
+    const finish = async () => {
+      const [[status], stdout, stderr] = await ended;
+      finished = true;
+      assert.deepEqual(requests, [], "the developer's server received requests");
+      await until(() => servers().length === 0);
+      // The script removes its directory after it has signaled its server.
+      await until(() => !readdirSync(temporary).some((name) => name.startsWith("tmp.")));
+      return { status, output: stdout + stderr };
+    };
+    return { group: -vitest.pid, finish };
+  }
+
+  test("the examples pass with parallel workers", async (t) => {
+    const { finish } = await start(t, ["billing", "same-keys", "reset", "skipped"]);
+    const { status, output } = await finish();
+    assert.equal(status, 0, output);
+    assert.match(output, /Tests +8 passed \| 1 skipped/);
+  });
+
+  test("a test that mocks fetch passes", async (t) => {
+    const { finish } = await start(t, ["mock"]);
+    const { status, output } = await finish();
+    assert.equal(status, 0, output);
+    assert.match(output, /Tests +1 passed/);
+  });
+
+  test("the error says that holdfast is not installed", async (t) => {
+    const tools = join(project, "bin");
+    mkdirSync(tools);
+    for (const name of ["sh", "env", "mktemp", "rmdir"]) {
+      symlinkSync(process.env.PATH.split(delimiter).map((directory) => join(directory, name)).find(existsSync), join(tools, name));
+    }
+    const { finish } = await start(t, ["billing"], tools);
+    assert.match((await finish()).output, /holdfast did not start: .*No such file/);
+  });
+
+  for (const [event, signal] of [["the terminal closes", "SIGHUP"], ["the user presses Ctrl-C", "SIGINT"], ["Vitest is killed", "SIGKILL"]]) {
+    test(`the server stops if ${event}`, async (t) => {
+      const { group, finish } = await start(t, ["slow"]);
+      await until(() => existsSync(join(project, "started")), 2 * timeout);
+      if (process.platform === "linux") assert.equal(servers().length, 2);
+      process.kill(group, signal);
+      await finish();
+    });
+  }
+});
+
+function kill(pid) {
+  try {
+    process.kill(pid, "SIGKILL");
+  } catch {
+    // It has ended.
+  }
+}
