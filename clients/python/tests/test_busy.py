@@ -8,7 +8,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from holdfast_lock import Client, Error, Unavailable, _flows
+from holdfast_lock import Client, Error, Unavailable, _http_wait
 from holdfast_lock._errors import Busy
 from holdfast_lock._retries import Retries
 
@@ -100,7 +100,7 @@ class BusyQueueTest(unittest.TestCase):
         self.check(lambda locks: asyncio.run(wait(locks)))
 
     def check(self, wait):
-        self.enterContext(mock.patch.object(_flows, "RESEND_INTERVAL", 3))
+        self.enterContext(mock.patch.object(_http_wait, "RESEND_INTERVAL", 3))
         pool = self.enterContext(ThreadPoolExecutor())
         server = Server("-N", "--max-under-way", "4")
         self.addCleanup(server.remove)

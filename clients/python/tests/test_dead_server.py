@@ -39,7 +39,7 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
         # The ordinary timeouts must not be what ends a wait.
         self.patch("_sockets.HEARTBEAT", 60)
         self.patch("_loops.HEARTBEAT", 60)
-        self.patch("_flows.ask.__defaults__", (60,))
+        self.patch("_calls.ask.__defaults__", (60,))
         self.patch("_watchdog.QUIET", 0.2)
         for name in "HTTP_WAIT", "EVENTS":
             self.patch(f"_health.{name}", _health.Schedule(0.2, 1))
@@ -194,7 +194,7 @@ class ThreadsTest(TestCase, unittest.IsolatedAsyncioTestCase):
         await asyncio.wait_for(self.call(locks.lock, self.key), 30)
 
     async def test_request_that_times_out_is_reset(self):
-        self.patch("_flows.ask.__defaults__", (0.5,))
+        self.patch("_calls.ask.__defaults__", (0.5,))
         # The keeper's attempt to release the key would be reset too.
         self.patch("_keeper.Keeper._ask", mock.Mock())
         answer_in(self, 2)

@@ -189,20 +189,20 @@ _registry._CLEANUP_TIME = 20
 # instead of reading the next grant.
 UNREAD_GRANT = """
 import asyncio, contextlib, sys, time
-from holdfast_lock import AsyncClient, Client, _flows, _keeper
+from holdfast_lock import AsyncClient, Client, _keeper, _locking
 _keeper.Keeper._ask = lambda *_: time.sleep(0.01)
 locks = Client(url)
 def drop_grant(action, skip=0):
-    lock = _flows.lock
+    lock = _locking.lock
     def unread(*args, **kwargs):
-        _flows.lock = lock
+        _locking.lock = lock
         grant = yield from lock(*args, **kwargs)
         if skip:
             drop_grant(action, skip - 1)
             return grant
         action()
         yield "sleep", 600
-    _flows.lock = unread
+    _locking.lock = unread
 """
 
 # Programs that end between a grant and its response.
@@ -245,8 +245,8 @@ loop.run_forever()
 """,
     "an upgrade that is left to be withdrawn": """
 grant = locks.lock(key, mode="shared", exp=600)
-request = _flows.Request.of(key, "exclusive", None, 600, 0, "")
-locks._call(_flows.lock, grant.uid, request, "0123456789abcdef")
+request = _locking.Request.of(key, "exclusive", None, 600, 0, "")
+locks._call(_locking.lock, grant.uid, request, "0123456789abcdef")
 locks._settings.service.keeper.withdraw(grant.uid, "0123456789abcdef")
 locks.unlock(grant)
 """,

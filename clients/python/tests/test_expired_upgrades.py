@@ -14,7 +14,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from holdfast_lock import AsyncClient, Client, Lost, _flows, fence
+from holdfast_lock import AsyncClient, Client, Lost, _locking, fence
 from holdfast_lock._registry import service_of
 
 from .harness import SOURCE, Proxy, TestCase, eventually, extend_soon
@@ -149,9 +149,11 @@ class ReplyOrderTest(UpgradeCase):
         self.reads_grant = threading.Event()
         self.addCleanup(self.reads_grant.set)
         self.addCleanup(self.locks.unlock, self.other_reader)
-        self.enterContext(mock.patch.object(_flows, "lock", self.late_lock))
+        self.enterContext(mock.patch.object(_locking, "lock", self.late_lock))
 
-    def late_lock(self, service, uid, request, name="", lock=_flows.lock, **k):
+    def late_lock(
+        self, service, uid, request, name="", lock=_locking.lock, **k
+    ):
         """Withholds the grant of an upgrade until `reads_grant` is set."""
         grant = yield from lock(service, uid, request, name, **k)
         while name and not self.reads_grant.is_set():

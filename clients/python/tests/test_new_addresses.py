@@ -100,7 +100,7 @@ class NewAddressesTest(unittest.TestCase):
         """Fails if a call waits for a connection to a former address."""
         with (
             mock.patch("holdfast_lock._loops.RESPONSE_TIMEOUT", LONG),
-            mock.patch("holdfast_lock._flows.RESPONSE_TIMEOUT", LONG),
+            mock.patch("holdfast_lock._calls.RESPONSE_TIMEOUT", LONG),
         ):
             self.pool.submit(self.call, "get", "a").result(LONG / 3)
 

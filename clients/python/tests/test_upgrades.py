@@ -5,7 +5,7 @@ import threading
 import unittest
 from unittest import mock
 
-from holdfast_lock import AsyncClient, Error, Lost, _flows
+from holdfast_lock import AsyncClient, Error, Lost, _locking
 
 from .harness import TestCase, eventually_async
 from .test_proxies import HTTPProxy
@@ -20,7 +20,7 @@ class AbandonedUpgradeTest(TestCase, unittest.IsolatedAsyncioTestCase):
         # A delayed unlock must not time out on a busy machine. The keeper
         # would take over, and its renewal would defeat the withdrawal.
         self.enterContext(mock.patch.multiple(
-            _flows, UNLOCK_TIMEOUT=60.0, _UNLOCK_PATIENCE=120.0
+            _locking, UNLOCK_TIMEOUT=60.0, _UNLOCK_PATIENCE=120.0
         ))
         self.proxy = HTTPProxy(self.server.port)
         self.addCleanup(self.proxy.close)

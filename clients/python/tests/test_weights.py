@@ -8,7 +8,7 @@ from fractions import Fraction
 from unittest import mock
 
 from holdfast_lock import (
-    AsyncClient, Client, Deadlock, Error, Key, Locked, Unavailable, _flows,
+    AsyncClient, Client, Deadlock, Error, Key, Locked, Unavailable, _locking,
 )
 
 from .harness import Proxy, Server, TestCase, eventually
@@ -117,7 +117,7 @@ class WeightsTest(TestCase):
             yield
 
         with (
-            mock.patch.object(_flows, "ask", reject),
+            mock.patch.object(_locking, "ask", reject),
             self.assertLogs("holdfast_lock", "WARNING") as logs,
             self.assertRaisesRegex(Unavailable, "needs every node"),
         ):
