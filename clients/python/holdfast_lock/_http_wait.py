@@ -15,7 +15,7 @@ from ._types import milliseconds
 from ._wire import Reply, Server
 
 # The shortest wait limit that a server or a proxy is assumed to have.
-_MIN_WAIT = 1.0
+MIN_WAIT = 1.0
 
 # A lock request that waits over plain HTTP is resent at this interval, in
 # seconds, so that no proxy times it out. Most proxies time out after 60 s.
@@ -25,13 +25,13 @@ RESEND_INTERVAL = 30.0
 _MIN_RESEND_INTERVAL = 3.0
 
 # While an HTTP request waits, the server is probed at least at this interval.
-_PROBE = 4.0
+PROBE_INTERVAL = 4.0
 
 # Waiting requests share a probe that started less than this long ago.
 _PROBE_AGE = 0.1
 
 
-class _HTTPWait:
+class HTTPWait:
     """A lock request that waits in a queue over plain HTTP.
 
     A proxy would time out one long request, so the wait is sent as a series of
@@ -83,7 +83,7 @@ class _HTTPWait:
         request. Returns None if the request is still waiting."""
         cut_off = self._service.proxy_timeout()
         interval = min(RESEND_INTERVAL, max(_MIN_RESEND_INTERVAL, cut_off / 3))
-        seconds = min(_PROBE, interval / 2)
+        seconds = min(PROBE_INTERVAL, interval / 2)
         try:
             reply = yield from self._receive(self._requests[0], seconds)
         except Unavailable as error:
@@ -150,7 +150,7 @@ class _HTTPWait:
         reserves for a moment after a disconnect.
         """
         waited = _clock.now() - self._sent
-        if not error.outcome_unknown or waited < _MIN_WAIT:
+        if not error.outcome_unknown or waited < MIN_WAIT:
             raise error
         self._requests.pop().close()
         yield from self._probe()
