@@ -1,5 +1,5 @@
 import { onAbort } from "./abort.js";
-import { nextBackoff } from "./caller.js";
+import { nextBackoff } from "./backoff.js";
 import { sleep } from "./clock.js";
 import { untilDown, type Failover } from "./failover.js";
 import { parseObject } from "./failure.js";
