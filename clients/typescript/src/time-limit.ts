@@ -2,7 +2,6 @@
 // keys stay locked for the rest of the TTL, which gives the work a grace period in which to stop.
 import { elapsed, now } from "./clock.js";
 import { HoldfastError } from "./error.js";
-import type { Hold } from "./hold.js";
 import type { Token } from "./types.js";
 import { warn } from "./warn.js";
 
@@ -65,45 +64,4 @@ export class TimeLimit {
     }
     return new HoldfastError("time_limit", `the work exceeded its time limit of ${this.#ms} ms, and the lock has expired`);
   }
-}
-
-/**
- * Returns a function that calls `work` with a limit of `ms`, or `work` itself if there is no limit.
- * The limit applies to `hold`, whose signal the work receives, and to the holds in `outer`.
- */
-export function limitWork<Args extends unknown[], T>(
-  work: (...args: Args) => Promise<T> | T,
-  ms: number | undefined,
-  hold: Hold,
-  ...outer: Hold[]
-): (...args: Args) => Promise<T> | T {
-  if (ms === undefined) return work;
-  const holds = [hold, ...outer];
-  const limited = async (...args: Args): Promise<T> => {
-    const limit = new TimeLimit(ms);
-    for (const each of holds) each.setLimit(limit);
-    let result: T;
-    try {
-      result = await work(...args);
-    } catch (error) {
-      const failure = stopLimit(limit, holds);
-      if (!failure || failure === error) throw error;
-      throw new HoldfastError("time_limit", failure.message, { cause: error });
-    }
-    const failure = stopLimit(limit, holds);
-    // Work that may have seen the signal may have returned early. Any other work has finished.
-    if (failure && (hold.mayHaveNotified(work) || holds.some(({ over }) => isTimeLimit(over)))) throw failure;
-    return result;
-  };
-  // After a loss, Hold.during also needs to know whether the work declares a parameter.
-  return Object.defineProperty(limited, "length", { value: work.length });
-}
-
-/** Stops `limit`, and returns the error for work that has exceeded it. It returns none after a loss, which is reported instead. */
-function stopLimit(limit: TimeLimit, holds: readonly Hold[]): HoldfastError | undefined {
-  const error = limit.stop();
-  if (!error) return undefined;
-  const endings = holds.map(({ over }) => over);
-  if (endings.some((ending) => ending?.code === "lost")) return undefined;
-  return endings.find(isTimeLimit) ?? error;
 }
