@@ -384,8 +384,10 @@ func TestNoRenewalIsSentAfterTheLimit(t *testing.T) {
 func TestNestedLockIsRenewedUntilItsOwnLimit(t *testing.T) {
 	withDoAndOnce(t, func(t *testing.T, w *world, call limitedCall, _ bool) {
 		recordLog(t, &logRecorder{})
-		_ = call(func(ctx context.Context) error {
+		ran := false
+		err := call(func(ctx context.Context) error {
 			return w.client.Do(ctx, holdfast.Keys("item"), func(context.Context, []holdfast.Token) error {
+				ran = true
 				time.Sleep(10 * time.Minute)
 				if w.holder() != "" || w.holderOf("item") == "" {
 					t.Errorf("the holders are %q and %q, want only the inner lock", w.holder(), w.holderOf("item"))
@@ -397,6 +399,9 @@ func TestNestedLockIsRenewedUntilItsOwnLimit(t *testing.T) {
 				return nil
 			}, client.TimeLimit(10*time.Minute))
 		})
+		if !ran || !errors.Is(err, client.ErrTimeLimit) {
+			t.Errorf("got %v, and the inner work ran: %t; want ErrTimeLimit after that work", err, ran)
+		}
 	})
 }
 
@@ -404,13 +409,15 @@ func TestDoWithoutALimitKeepsItsLockWhileTheWorkHangs(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, w *world) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_ = w.client.Do(ctx, holdfast.Keys("x"), func(context.Context, []holdfast.Token) error {
+		holder := ""
+		err := w.client.Do(ctx, holdfast.Keys("x"), func(context.Context, []holdfast.Token) error {
 			time.Sleep(10 * time.Minute)
-			if w.holder() == "" {
-				t.Error("the key is free while the work is running")
-			}
+			holder = w.holder()
 			return nil
 		})
+		if err != nil || holder == "" {
+			t.Errorf("got %v, and the holder %q at the end of the work; want nil and a holder", err, holder)
+		}
 	})
 }
 
