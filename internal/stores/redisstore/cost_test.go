@@ -399,19 +399,23 @@ func TestManyNewHoldsAreExtended(t *testing.T) {
 // When very many clients disconnect at once, others are served before all waiters have left the queue.
 func TestManyDisconnectsDoNotDelayOthers(t *testing.T) {
 	slow := checkedScripts(editing(insertBefore("leave", "-- leave POSITION", "for i = 1, 1000000 do end\n")))
-	s, err := open(t.Context(), Options{URL: redistest.Start(t).URL()}, slow)
+	s, err := open(t.Context(), Options{URL: redistest.Start(t).URL(), Timeout: time.Minute}, slow)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	lock(t, s, "a", "x", time.Minute)
+	lock(t, s, "a", "x", time.Hour)
 	const most = 400
 	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
 	var all sync.WaitGroup
+	defer all.Wait()
+	defer cancel()
 	for i := range most {
 		all.Go(func() {
-			s.Lock(ctx, holdfast.LockRequest{UID: fmt.Sprint("u", i), Keys: holdfast.Keys("x"), Exp: time.Minute, Wait: time.Minute})
+			_, err := s.Lock(ctx, holdfast.LockRequest{UID: fmt.Sprint("u", i), Keys: holdfast.Keys("x"), Exp: time.Minute, Wait: time.Hour})
+			if ctx.Err() == nil {
+				t.Errorf("a request returned %v before it was canceled, want it to wait", err)
+			}
 		})
 	}
 	redistest.Eventually(t, "all wait", func() bool {
@@ -425,7 +429,6 @@ func TestManyDisconnectsDoNotDelayOthers(t *testing.T) {
 	})
 	lock(t, s, "a", "y", time.Minute)
 	count, err := s.Count(t.Context())
-	all.Wait()
 	if err != nil || count.Waiters < most/2 {
 		t.Errorf("a lock was answered when %d of %d requests were still queued (%v), want half at least", count.Waiters, most, err)
 	}
