@@ -7,11 +7,13 @@ import (
 
 	"holdfast"
 	"holdfast/client"
+	"holdfast/internal/locks/history"
 	"holdfast/internal/platform/timing"
 )
 
 // scanHistory reads the pages of req, and collects the entries that filter leaves on each of them.
-// It stops when it has more than limit entries.
+// It stops when it has more than limit entries. The result omits most current holds, unless they were
+// granted after the period of req; see skipCurrentHolds.
 //
 // An export (ByKey) would be faster, but its cursor is valid only in the process that issued it.
 // After a failover or behind a load balancer, an export can silently skip keys.
@@ -27,13 +29,29 @@ func scanHistory(
 			return all, err
 		}
 		start = estimateNextStart(page)
+		next := skipCurrentHolds(page, req) // filter modifies the page
 		appendPage(&all, filter(page), req.After == "")
 		all.Since = timing.Later(all.Since, page.Since) // a busy server drops entries between pages
 		if page.Next == "" || countEntries(all) > limit {
 			return all, nil
 		}
-		req.After = page.Next
+		req.After = next
 	}
+}
+
+// skipCurrentHolds returns the cursor of the next page that can contain an entry with an end.
+//
+// Current holds precede all other entries, and the server reads every current hold for each page of
+// them, so paging through them would take quadratic time. Only those that were still waiting at the
+// end of the period have an end, which is endGranted. They come first, because they are the newest.
+func skipCurrentHolds(page holdfast.History, req holdfast.HistoryRequest) string {
+	if len(page.Holds) < holdfast.MaxPage {
+		return page.Next
+	}
+	if last := &page.Holds[len(page.Holds)-1]; last.End != "" || wasStillWaiting(last, req) {
+		return page.Next
+	}
+	return history.CursorAfterCurrent()
 }
 
 // readPageSince returns the page for req. It first tries to fill the page with entries that ended at
