@@ -39,8 +39,12 @@ func explainDone(ctx context.Context, locks *client.Client, key string) bool {
 	}
 	if len(lock.Holders) > 0 {
 		h := lock.Holders[0]
-		say("the job %q is done: %q completed it at %s; it can run again after %s, or if you force-release %q",
-			job, h.UID, output.Since(h.SinceGrant()), localTime(time.Now().Add(h.Exp)), lock.Key)
+		when := "after " + localTime(time.Now().Add(h.Exp)) + ", or"
+		if h.NoTTL {
+			when = "only"
+		}
+		say("the job %q is done: %q completed it at %s; it can run again %s if you force-release %q",
+			job, h.UID, output.Since(h.SinceGrant()), when, lock.Key)
 		return true
 	}
 	return explainFailure(ctx, locks, job)

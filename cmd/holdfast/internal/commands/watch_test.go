@@ -2,6 +2,7 @@ package commands
 
 import (
 	"testing"
+	"time"
 
 	"holdfast"
 )
@@ -15,5 +16,12 @@ func TestEventLineShowsAWeightAboveOne(t *testing.T) {
 		if got := eventLine(e); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestEventOfALockWithoutATTLHasNoDuration(t *testing.T) {
+	e := holdfast.Event{Type: holdfast.EventGranted, Key: "k", UID: "u", Version: 7, Exp: 24 * time.Hour, NoTTL: true}
+	if got, want := eventLine(e), "granted     k@7  u  no TTL"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
