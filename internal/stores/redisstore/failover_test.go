@@ -165,6 +165,7 @@ func TestReplicaIsNotRead(t *testing.T) {
 	s := bare(t, primary, "here")
 	lock(t, s, "a", "x", time.Minute)
 	position := s.enqueue(t, "b", "x", "1")
+	usageOf(t, s, "x") // moves the hold into the index, so that a later scan has nothing to write
 	old := withoutBackground(t, redistest.StartReplica(t, primary, 0), clocked, "here")
 	old.CountPrefixes([]string{"x"})
 	token := holdfast.Token{Key: "free", Version: 1}
