@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp/kb"
 
 	"holdfast/internal/test/needs"
 )
@@ -43,4 +45,37 @@ func TestBrowserReadsTheTimesOfTheCommandLine(t *testing.T) {
 	p.js(`document.getElementById("past-at").value = "2026-03-01"; document.getElementById("past-at").dispatchEvent(new Event("change"))`)
 	p.want(`location.hash.includes("at=2026-03-01T00")`, "true")
 	p.wantText(`document.getElementById("past-at").value`, "2026-03-01")
+}
+
+// enterTime replaces the text in the field At time, and presses Enter.
+func (p *tab) enterTime(text string) {
+	p.t.Helper()
+	p.js(`document.getElementById("past-at").focus(), document.getElementById("past-at").select()`)
+	p.press(text, kb.Enter)
+}
+
+func TestNobodyHoldsAKeyInTheFuture(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	s.hold("carol", "deploy")
+	s.enqueue("dave", "", "deploy")
+	for i := range 70 { // more than fit on a page
+		s.hold("web-1", fmt.Sprint("session/", i))
+	}
+	for _, hash := range []string{"#key=deploy", "#view=history&prefix=deploy", "#view=history"} {
+		p := s.browse(at(hash)).waitLive()
+
+		// Only the server's clock decides what is in the future.
+		p.advanceClock(96 * time.Hour)
+		p.enterTime(time.Now().Add(48 * time.Hour).Format(time.DateOnly))
+		p.wantShown("past-answer", "Unknown: that time is in the future.")
+		p.wantShown("past-facts", "The server's clock showed ")
+		p.want(`document.querySelectorAll("#past-rows tr, #past-list li").length`, "0")
+		p.want(`document.getElementById("past-more").checkVisibility()`, "false")
+
+		p.advanceClock(-192 * time.Hour)
+		p.enterTime(time.Now().Format(time.RFC3339))
+		p.wantShown("past", "dave")
+	}
 }

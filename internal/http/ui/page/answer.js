@@ -24,12 +24,19 @@ const sorted = (list) => list.sort((a, b) => Date.parse(a.time) - Date.parse(b.t
 
 /** Says who held a key at a time: { from, until, now }, in ms since 1970. at formats a time. */
 export function verdict(answer, time, at) {
-  const holds = heldDuring(answer, time);
+  const holds = isFuture(time) ? [] : heldDuring(answer, time);
   const known = othersMayKnow(answer, time) ? ", as far as this server knows" : "";
   if (holds.length > 0) return `${owners(holds, time, at)}${known}${answer.next ? "; there are more entries" : ""}${unseen(answer, holds[0], time, at)}${unfinished(time)}`;
   const said = absence(answer, time, at, "nobody held it");
   return answer.before && !said.startsWith("unknown") ? `${said}; ${lastOwner(answer.before, at)}` : said;
 }
+
+/**
+ * Reports whether a time has not started yet by the server's clock. For such a time, the server
+ * still lists the current holders and waiters, because they have no end.
+ * @type {(time: { from?: number, now: number }) => boolean}
+ */
+export const isFuture = ({ from, now }) => from > now;
 
 const heldDuring = (answer, time) => inTurn(entries(answer, time.until).filter(({ kind }) => kind === "held").map(({ of }) => of), time.from);
 
@@ -137,7 +144,7 @@ export function absence(answer, time, at, nothing = "no matching locks or reques
   const none = answer.all_keys === false ? `${nothing} among the keys that you may list` : nothing;
   const { from, until, now } = time;
   const since = Date.parse(answer.since);
-  if (from > now) return "unknown: that time is in the future";
+  if (isFuture(time)) return "unknown: that time is in the future";
   if (until < since && answer.partial) return `unknown: this server has no history before ${at(answer.since)}`;
   if (until < since) return `unknown: the history is complete only since ${at(answer.since)}`;
   if (answer.next) return "unknown: the latest entries have no owner, but there are more entries";
