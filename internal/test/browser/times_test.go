@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	"holdfast/internal/test/needs"
@@ -78,4 +79,31 @@ func TestNobodyHoldsAKeyInTheFuture(t *testing.T) {
 		p.enterTime(time.Now().Format(time.RFC3339))
 		p.wantShown("past", "dave")
 	}
+}
+
+func TestDayFromAnotherTimeZoneIsShownAsARange(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	const shown = `document.getElementById("past-at").value + " " + document.getElementById("past-when").innerText.replace(/At time|Show all/g, "").trim()`
+	s := serve(t)
+	open := func(zone, hash string) *tab {
+		p := s.browse(screen{width: 390, height: 844, hash: hash})
+		send(p, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: zone})
+		run(p, chromedp.Reload())
+		return p.waitLive()
+	}
+	tokyo := open("Asia/Tokyo", "#key=deploy")
+	tokyo.enterTime("2026-03-01")
+	tokyo.want(`location.hash.includes("at=")`, "true")
+	tokyo.wantShown("past-answer", "Unknown")
+	tokyo.wantText(shown, "2026-03-01 ")
+
+	p := open("America/Los_Angeles", run(tokyo, chromedp.Evaluate[string]("location.hash")))
+	p.wantText(shown, "2026-02-28 07:00 to 2026-03-01 06:59 (PST)")
+	p.want(`document.documentElement.scrollWidth <= innerWidth`, "true")
+	p.want(contrast, `""`)
+	p.enterTime("2026-02-28 08:00")
+	p.wantText(shown, "2026-02-28 08:00 ")
+	p.enterTime("2025-11-02 01:30") // the clocks showed this time twice
+	p.wantText(shown, "2025-11-02 01:30 to 2025-11-02 01:30 (PST)")
 }

@@ -140,3 +140,14 @@ export function typed(at) {
   if (wholeDay(local.slice(0, 10)) === at) return local.slice(0, 10);
   return local.slice(0, until - from < units.s ? 19 : 16);
 }
+
+/**
+ * Returns the end of a range in the address as people type it. It returns "" if typed already
+ * describes all of the time: a second, a minute or a local day.
+ * @param {string} at
+ * @returns {string}
+ */
+export function typedEnd(at) {
+  const [, last] = at.split("/");
+  return last && wholeDay(typed(at).slice(0, 10)) !== at ? typed(last) : "";
+}
