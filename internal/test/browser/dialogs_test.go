@@ -86,3 +86,46 @@ func TestHintsDisappearWhenTheyCannotBeFollowed(t *testing.T) {
 	second()
 	p.wantText(message, "")
 }
+
+// waitForFrames waits until the browser has drawn twice. By then, it has removed the focus from a
+// disabled control.
+func (p *tab) waitForFrames() {
+	p.t.Helper()
+	p.js(`window.isDrawn = false, requestAnimationFrame(() => requestAnimationFrame(() => (isDrawn = true)))`)
+	p.want("isDrawn", "true")
+}
+
+func TestFocusStaysInTheDialogWhenAReleaseFails(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	for id := range releaseDialogs {
+		t.Run(id, func(t *testing.T) {
+			t.Parallel()
+			p, fail := openFailingDialog(t, id)
+			p.press("stuck", kb.Tab, kb.Tab, kb.Enter)
+			p.want(releaseIsDisabled, "true")
+			p.waitForFrames()
+			p.press(kb.Enter) // must not cancel the release
+			p.want(`document.activeElement.closest("dialog[open]")?.id ?? "outside"`, quote(id))
+			fail <- struct{}{}
+			p.wantShown(id, "no leader")
+			p.wantText(`document.activeElement.id`, id+"-do")
+		})
+	}
+}
+
+func TestFocusKeepsItsPlaceWhenItsOwnerUnlocks(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	s := serve(t)
+	unlock := s.shareWith("gpu-node-1", "")
+	s.shareWith("gpu-node-2", "")
+	p := s.openSharedDialog(desktop, 2)
+	p.js(choice("gpu-node-1") + `.querySelector("input").focus()`)
+	unlock()
+	p.wantShown("force-facts", "Held by 1 owner")
+	p.waitForFrames()
+	p.want(choice("gpu-node-1")+`.contains(document.activeElement)`, "true")
+	p.press(kb.Tab, " ")
+	p.wantShown("force-do", "Release 1 of 1")
+}
