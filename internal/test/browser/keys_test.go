@@ -26,7 +26,9 @@ func TestTypedTextReleasesNothing(t *testing.T) {
 		p.want(open, "true")
 		p.press(kb.Escape)
 		p.want(open, "false")
-		p.press("anna anna", kb.Enter)
+		p.press("anna anna")
+		p.want(releaseIsDisabled, "false") // the dialog of a process first loads its locks
+		p.press(kb.Enter)
 		p.wantShown(test.dialog+"-wrong", "To confirm, use the Release button")
 		p.press(kb.Escape)
 		p.slash()
