@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -88,7 +89,9 @@ func TestRestoredDirectoryWithLeftoverSnapshotDoesNotStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := restoredDir(t)
 			mix(t, dir)
-			s, err := openStore(t.Context(), Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			s, err := openStore(ctx, Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 			if err == nil {
 				s.Close()
 			}
