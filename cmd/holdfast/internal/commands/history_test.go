@@ -3,12 +3,16 @@ package commands
 import (
 	"encoding/json"
 	"fmt"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"holdfast"
+	"holdfast/cmd/holdfast/internal/connect"
+	"holdfast/internal/http/api"
+	"holdfast/internal/stores/memory"
 	"holdfast/internal/wire"
 )
 
@@ -44,6 +48,31 @@ func TestVerdict(t *testing.T) {
 		}
 		if got != test.Verdict {
 			t.Errorf("%s: got %q, want %q", test.Name, got, test.Verdict)
+		}
+	}
+}
+
+// The flags reject a time in the future, but this machine's clock may be ahead of the server's.
+func TestHistoryNamesNoOwnerForTheServersFuture(t *testing.T) {
+	store := memory.New()
+	defer store.Close()
+	if _, err := store.Lock(t.Context(), holdfast.LockRequest{UID: "carol", Keys: holdfast.Keys("k"), Exp: time.Hour}); err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(api.New(store, api.Options{}))
+	defer server.Close()
+	flags := connect.JSONFlags{Flags: connect.Flags{Server: []string{server.URL}, Patience: time.Minute}}
+	ahead := time.Now().Add(48 * time.Hour)
+	for text, want := range map[string]string{
+		ahead.Format(time.RFC3339): "unknown: that time is in the future",
+		"0s":                       "held by carol",
+	} {
+		at, err := parseTimeArg(text, ahead)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := stderrOf(t, (&History{JSONFlags: flags, Key: "k", At: &at, Limit: 100}).Run); !strings.Contains(got, want) {
+			t.Errorf("--at %s: got %q, want %q", text, got, want)
 		}
 	}
 }

@@ -31,7 +31,8 @@ func (a period) ongoingSuffix() string {
 // the same text, and testdata/past.json in package ui has test cases for both.
 func verdict(h holdfast.History, a period, formatTime func(time.Time) string) string {
 	holds := inGrantOrder(slices.DeleteFunc(slices.Clone(h.Holds), func(p holdfast.PastHold) bool { return p.From.After(a.until) }), a.from)
-	if len(holds) == 0 {
+	// The server lists the current holds for any later time, because they have no end.
+	if len(holds) == 0 || a.from.After(a.now) {
 		text := describeAbsence(h, a, formatTime, "nobody held it")
 		if h.Before != nil && !strings.HasPrefix(text, "unknown") {
 			text += "; " + describeLastOwner(h.Before, formatTime)
