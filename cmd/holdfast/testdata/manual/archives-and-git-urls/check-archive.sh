@@ -8,7 +8,7 @@ broken_links() {
 PATH=$PWD:$path
 [ "$(ls -A | tr '\n' ' ')" = ".env.example LICENSE README.md SECURITY.md THIRD_PARTY_NOTICES clients deploy docs holdfast openapi.yaml sbom.cdx.json " ] &&
 	take_a_lock "$PWD/holdfast" &&
-	holdfast version | grep '^holdfast v1.11.0 ' &&
+	holdfast version | grep '^holdfast v1.12.0 ' &&
 	! broken_links | grep . &&
 	grep -qF "](../clients/FAILOVER.md)" docs/README.md &&
 	cd ../../..
