@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"holdfast"
 )
 
@@ -62,6 +64,18 @@ func leaveSnapshot(t *testing.T, s *Store, n int, dir string) {
 	copyNewestSnapshot(t, s, dir)
 }
 
+// compact runs a single server in dir until it has taken a snapshot. Its log then begins a few
+// entries before that snapshot.
+func compact(t *testing.T, dir string) {
+	t.Helper()
+	s := open(t, dir)
+	lockKeys(t, s, 10)
+	err := s.reconfigure(func(c *raft.ReloadableConfig) { c.TrailingLogs = 3 })
+	if err := errors.Join(err, s.raft.Snapshot().Error(), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // A copy replaces the old log and keeps the old snapshots. Each leftover snapshot here is younger
 // than the restore, so the snapshots' times cannot reveal the mixture.
 func TestRestoredDirectoryWithLeftoverSnapshotDoesNotStart(t *testing.T) {
@@ -85,6 +99,14 @@ func TestRestoredDirectoryWithLeftoverSnapshotDoesNotStart(t *testing.T) {
 			s.Close()
 			leaveSnapshot(t, open(t, t.TempDir()), 15, dir)
 		},
+		"after it has compacted its log": func(t *testing.T, dir string) {
+			compact(t, dir)
+			old := restoredDir(t)
+			for range 5 { // the leftover snapshot needs a later term to count as the newest
+				open(t, old).Close()
+			}
+			leaveSnapshot(t, open(t, old), 30, dir)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := restoredDir(t)
@@ -105,6 +127,20 @@ func TestRestoredDirectoryWithLeftoverSnapshotDoesNotStart(t *testing.T) {
 	}
 }
 
+// interruptedNode returns a stopped node that crashed while it took over the single server's
+// directory dir. It has saved its first snapshot, but has not cleared the log.
+func interruptedNode(t *testing.T, dir string) *node {
+	t.Helper()
+	n := newNode(t, "a", copyDir(t, dir)).start()
+	n.stop()
+	copyNewestSnapshot(t, n.Store, dir)
+	if err := os.Rename(filepath.Join(n.options.Dir, "node.json"), filepath.Join(dir, "node.json")); err != nil {
+		t.Fatal(err)
+	}
+	n.options.Dir = dir
+	return n
+}
+
 // The follower has saved the leader's snapshot, but has neither cleared its log nor removed its older
 // snapshots. Those can include the snapshot of a restore.
 func TestFollowerStartsAfterACrashWhileInstallingASnapshot(t *testing.T) {
@@ -113,15 +149,12 @@ func TestFollowerStartsAfterACrashWhileInstallingASnapshot(t *testing.T) {
 		"a new node":      func(t *testing.T) *node { return newNode(t, "a", t.TempDir()) },
 		"a restored node": func(t *testing.T) *node { return newNode(t, "a", restoredDir(t)) },
 		"a restored node that also crashed when it became a node": func(t *testing.T) *node {
-			dir := restoredDir(t)
-			n := newNode(t, "a", copyDir(t, dir)).start()
-			n.stop()
-			copyNewestSnapshot(t, n.Store, dir)
-			if err := os.Rename(filepath.Join(n.options.Dir, "node.json"), filepath.Join(dir, "node.json")); err != nil {
-				t.Fatal(err)
-			}
-			n.options.Dir = dir
-			return n
+			return interruptedNode(t, restoredDir(t))
+		},
+		"a node with a compacted log that also crashed when it became a node": func(t *testing.T) *node {
+			dir := t.TempDir()
+			compact(t, dir)
+			return interruptedNode(t, dir)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -25,13 +24,16 @@ func (d *Disk) isMixed(dir string, newest *raft.SnapshotMeta) bool {
 		return false
 	}
 	// Find the snapshots that the log continues. Snapshots.List would return only the two newest.
-	ids, _ := fs.Glob(os.DirFS(filepath.Join(dir, "snapshots")), fmt.Sprintf("*-%d-*", first-1))
+	ids, _ := fs.Glob(os.DirFS(filepath.Join(dir, "snapshots")), "*-*-*")
 	for _, id := range ids {
 		base, file, err := d.Snapshots.Open(id)
 		if err != nil {
 			continue
 		}
 		file.Close()
+		if _, conflict, err := d.conflictingEntries(base); err != nil || conflict != 0 || base.Index+1 < first {
+			continue
+		}
 		members := base.Configuration.Servers
 		if len(members) == 1 && members[0].ID == SingleNodeID && !slices.Equal(members, newest.Configuration.Servers) {
 			return d.logKeepsMembers()
