@@ -35,6 +35,29 @@ func TestOwnersAreHeardOf(t *testing.T) {
 	}
 }
 
+// A forced release of abandoned locks relies on the time of the last renewal, which Redis keeps in
+// u:KEY if the renewal was shorter than the hold's TTL.
+func TestShorterRenewalIsRememberedUntilTheHoldExpires(t *testing.T) {
+	server := redistest.Start(t)
+	s := openOver(t, server.URL())
+	share := func(uid string, exp time.Duration) {
+		t.Helper()
+		keys := []holdfast.Ask{{Key: "x", Mode: holdfast.Shared}}
+		if _, err := s.Lock(t.Context(), holdfast.LockRequest{UID: uid, Keys: keys, Exp: exp}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	share("a", 4*time.Hour)
+	share("a", time.Hour)
+	// Another owner's retry and shorter renewal write to the same set, and must not shorten its life.
+	share("b", 2*time.Minute)
+	share("b", time.Minute)
+	ttl, err := time.ParseDuration(server.Do("PTTL", "{holdfast}:u:x") + "ms")
+	if err != nil || ttl < 4*time.Hour {
+		t.Errorf("the time of the renewal is kept for %v (%v), want at least the hold's TTL of 4h", ttl, err)
+	}
+}
+
 func TestRedisClientIsNeverOverdue(t *testing.T) {
 	s := openOver(t, redistest.Start(t).URL())
 	lock(t, s, "redis-client/a", "x", time.Hour)
