@@ -58,6 +58,21 @@ func TestShorterRenewalIsRememberedUntilTheHoldExpires(t *testing.T) {
 	}
 }
 
+func TestNotesOfAFreeKeyExpireAfterTenMinutes(t *testing.T) {
+	server := redistest.Start(t)
+	s := openOver(t, server.URL())
+	lock(t, s, "a", "x", 4*time.Hour)
+	token := lock(t, s, "a", "x", time.Hour)
+	server.Do("ZADD", "{holdfast}:u:x", "1", "confirmed") // a note that outlives the hold
+	if _, err := s.Unlock(t.Context(), holdfast.UnlockRequest{UID: "a", Tokens: []holdfast.Token{token}}); err != nil {
+		t.Fatal(err)
+	}
+	ttl, err := time.ParseDuration(server.Do("PTTL", "{holdfast}:u:x") + "ms")
+	if err != nil || ttl <= 0 || ttl > 10*time.Minute {
+		t.Errorf("the notes are kept for %v (%v), want up to 10m", ttl, err)
+	}
+}
+
 func TestRedisClientIsNeverOverdue(t *testing.T) {
 	s := openOver(t, redistest.Start(t).URL())
 	lock(t, s, "redis-client/a", "x", time.Hour)
