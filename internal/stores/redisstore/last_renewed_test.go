@@ -73,6 +73,27 @@ func TestNotesOfAFreeKeyExpireAfterTenMinutes(t *testing.T) {
 	}
 }
 
+func TestUpgradeWithAShorterTTLCountsAsARenewal(t *testing.T) {
+	s := openOver(t, redistest.Start(t).URL())
+	shared := []holdfast.Ask{{Key: "x", Mode: holdfast.Shared}}
+	if _, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "a", Keys: shared, Exp: time.Hour}); err != nil {
+		t.Fatal(err)
+	}
+	sinceRenewal := func() time.Duration {
+		state, err := s.Get(t.Context(), "x")
+		if err != nil || len(state.Holders) != 1 {
+			t.Fatalf("got %+v, %v, want one holder", state, err)
+		}
+		return state.Holders[0].Heard
+	}
+	redistest.Eventually(t, "some time has passed since the lock", func() bool { return sinceRenewal() > 300*time.Millisecond })
+	before := time.Now()
+	lock(t, s, "a", "x", time.Minute)
+	if got := sinceRenewal(); got > time.Since(before)+10*time.Millisecond {
+		t.Errorf("the last renewal was %v ago, want at most %v", got, time.Since(before))
+	}
+}
+
 func TestRedisClientIsNeverOverdue(t *testing.T) {
 	s := openOver(t, redistest.Start(t).URL())
 	lock(t, s, "redis-client/a", "x", time.Hour)
