@@ -40,7 +40,7 @@ func TestDeadOwnerMissesItsSignOfLife(t *testing.T) {
 func TestRedisClientIsNeverOverdue(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newFixture(t)
-		if _, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "team/redis-client/a", Keys: holdfast.Keys("k"), Exp: 30 * time.Second}); err != nil {
+		if _, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "team/redis-client/web-1/mmenjtnmrf5wb1", Keys: holdfast.Keys("k"), Exp: 30 * time.Second}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(25 * time.Second)

@@ -2,6 +2,7 @@ package storeapi
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -32,13 +33,30 @@ func Revocable(uid string) bool {
 	return strings.Trim(id[:RedisProcessIDLength], "abcdefghijklmnopqrstuvwxyz234567") != ""
 }
 
+var (
+	// lockCommandUID matches the owner of a Redis LOCK command, which is a hash of the value.
+	lockCommandUID = regexp.MustCompile(RedisOwnerMark + `[0-9a-f]{32}$`)
+	// libraryUID matches the UIDs of the Python and TypeScript clients, whose random part can
+	// resemble a server's process ID.
+	libraryUID = regexp.MustCompile(`/[0-9a-f]{20}$`)
+)
+
+// isRedisOwner reports whether the Redis port has generated uid. RedisOwnerMark alone does not
+// tell, because a host name or a UID prefix may contain it too.
+func isRedisOwner(uid string) bool {
+	if !Revocable(uid) {
+		return !libraryUID.MatchString(uid)
+	}
+	return strings.Contains(uid, RedisOwnerMark) && lockCommandUID.MatchString(uid)
+}
+
 // RenewalDue returns the value of [holdfast.Holder.Due] for the owner uid, given the TTL of its
 // hold and the time since its last renewal. It assumes three renewals per TTL.
 //
 // The result is zero, which means "unknown", for a Redis client, because every Redis lock library
 // has its own schedule. A renewal that is due right now is therefore reported as 1 ms overdue.
 func RenewalDue(uid string, ttl, sinceRenewal time.Duration) time.Duration {
-	if strings.Contains(uid, RedisOwnerMark) {
+	if isRedisOwner(uid) {
 		return 0
 	}
 	return cmp.Or((ttl/3 - sinceRenewal).Truncate(time.Millisecond), -time.Millisecond)

@@ -96,7 +96,7 @@ func TestUpgradeWithAShorterTTLCountsAsARenewal(t *testing.T) {
 
 func TestRedisClientIsNeverOverdue(t *testing.T) {
 	s := openOver(t, redistest.Start(t).URL())
-	lock(t, s, "redis-client/a", "x", time.Hour)
+	lock(t, s, "redis-client/web-1/mmenjtnmrf5wb1", "x", time.Hour)
 	state, err := s.Get(t.Context(), "x")
 	if err != nil || len(state.Holders) != 1 || state.Holders[0].Due != 0 {
 		t.Errorf("got %+v, %v, want one holder with no due time", state, err)
