@@ -1,6 +1,7 @@
 package redisstore
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -91,6 +92,36 @@ func TestUpgradeWithAShorterTTLCountsAsARenewal(t *testing.T) {
 	lock(t, s, "a", "x", time.Minute)
 	if got := sinceRenewal(); got > time.Since(before)+10*time.Millisecond {
 		t.Errorf("the last renewal was %v ago, want at most %v", got, time.Since(before))
+	}
+}
+
+// A version that is ahead of the clock does not tell when the upgrade happened. The time of the
+// earlier grant must not be reported instead, or a forced release would take the owner for dead.
+func TestTimeOfAnUpgradeIsUnknownWhileVersionsAreAheadOfTheClock(t *testing.T) {
+	server := redistest.Start(t)
+	s := openOver(t, server.URL())
+	server.Do("SET", "{holdfast}:last", strconv.FormatInt(time.Now().Add(time.Hour).UnixMicro(), 10))
+	holder := func() holdfast.Holder {
+		state, err := s.Get(t.Context(), "x")
+		if err != nil || len(state.Holders) != 1 {
+			t.Fatalf("got %+v, %v, want one holder", state, err)
+		}
+		return state.Holders[0]
+	}
+	shared := []holdfast.Ask{{Key: "x", Mode: holdfast.Shared}}
+	if _, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "a", Keys: shared, Exp: time.Hour}); err != nil {
+		t.Fatal(err)
+	}
+	if h := holder(); h.Due <= 0 {
+		t.Errorf("before the upgrade: got %+v, want a due time", h)
+	}
+	lock(t, s, "a", "x", time.Minute)
+	if h := holder(); h.Heard != 0 || h.Due != 0 {
+		t.Errorf("after the upgrade: got %+v, want no time of a renewal and no due time", h)
+	}
+	lock(t, s, "a", "x", time.Minute)
+	if h := holder(); h.Due <= 0 {
+		t.Errorf("after a renewal: got %+v, want a due time", h)
 	}
 }
 
