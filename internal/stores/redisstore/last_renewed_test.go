@@ -1,11 +1,13 @@
 package redisstore
 
 import (
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
 
 	"holdfast"
+	"holdfast/internal/locks/storeapi"
 	"holdfast/internal/test/redistest"
 )
 
@@ -122,6 +124,48 @@ func TestTimeOfAnUpgradeIsUnknownWhileVersionsAreAheadOfTheClock(t *testing.T) {
 	lock(t, s, "a", "x", time.Minute)
 	if h := holder(); h.Due <= 0 {
 		t.Errorf("after a renewal: got %+v, want a due time", h)
+	}
+}
+
+// These renewals do not move the deadline, so the replayed hold alone does not tell their time.
+func TestFailoverKeepsTheTimeOfTheLastRenewal(t *testing.T) {
+	t.Parallel()
+	d := startTwoServers(t)
+	lock(t, d.a, "first", "abandoned", time.Hour)
+	lock(t, d.a, "first", "shorter", time.Hour)
+	token := lock(t, d.a, "first", "value", time.Hour)
+	replica := staleReplica(t, d.primary)
+	redistest.Eventually(t, "some time has passed since the locks", func() bool { return onlyHolder(t, d.a, "value").Heard > time.Second })
+	before := time.Now()
+	lock(t, d.b, "first", "shorter", time.Minute)
+	mustUpdate(t, d.b, storeapi.Update{Token: token, NewNote: "new"})
+	d.failOver(replica)
+	for key, want := range map[string]bool{"abandoned": false, "shorter": true, "value": true} {
+		heard := onlyHolder(t, d.a, key).Heard
+		if got := heard < time.Since(before)+100*time.Millisecond; got != want {
+			t.Errorf("%s: the last renewal was %v ago; want one in the last %v: %t", key, heard, time.Since(before), want)
+		}
+	}
+}
+
+func TestReplayInAnyOrderKeepsTheTimeOfTheLastRenewal(t *testing.T) {
+	t.Parallel()
+	earlier := func(age time.Duration, kind changeKind, exp time.Duration) change {
+		c := replayed(kind, "", holdfast.Hold{Mode: holdfast.Exclusive, Exp: exp})
+		c.repliedAt = -age.Microseconds()
+		return c
+	}
+	grant := earlier(30*time.Minute, granted, time.Hour)
+	for _, changes := range [][]change{
+		{grant, earlier(10*time.Minute, extended, time.Minute)},
+		{grant, earlier(20*time.Minute, extended, 4*time.Hour), earlier(10*time.Minute, extended, time.Hour)},
+	} {
+		inEveryOrder(t, changes, func(h holdfast.Holder) error {
+			if h.Heard > 11*time.Minute {
+				return fmt.Errorf("the last renewal was %v ago, want at most about 10m", h.Heard)
+			}
+			return nil
+		})
 	}
 }
 

@@ -103,7 +103,9 @@ func newReplayer(t *testing.T, server *redistest.Server, id string) *replayer {
 func (r *replayer) step(step string, changes ...change) termState {
 	r.t.Helper()
 	for i := range changes {
-		changes[i].repliedAt = r.micros(time.Now())
+		if changes[i].repliedAt >= 0 { // a negative time makes a change older than the replayer
+			changes[i].repliedAt = r.micros(time.Now())
+		}
 	}
 	state, err := r.runTerm(r.t.Context(), r.name, step, changes)
 	if err != nil {
