@@ -169,6 +169,26 @@ func TestReplayInAnyOrderKeepsTheTimeOfTheLastRenewal(t *testing.T) {
 	}
 }
 
+func TestTimeOfAReplayedRenewalIsKeptForAsLongAsItsHold(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	r := newReplayer(t, server, "here")
+	for _, step := range []struct {
+		kind      changeKind
+		exp, want time.Duration
+	}{
+		{extended, time.Minute, 10 * time.Minute}, // the grant may never arrive
+		{granted, time.Hour, 70 * time.Minute},
+		{extended, 4 * time.Hour, 250 * time.Minute},
+	} {
+		r.step("more", replayed(step.kind, "x", holdfast.Hold{Mode: holdfast.Exclusive, Exp: step.exp}))
+		ttl, err := time.ParseDuration(server.Do("PTTL", "{holdfast}:u:x") + "ms")
+		if err != nil || (ttl-step.want).Abs() > time.Minute {
+			t.Errorf("%v for %v: the time of the renewal is kept for %v (%v), want about %v", step.kind, step.exp, ttl, err, step.want)
+		}
+	}
+}
+
 func TestRedisClientIsNeverOverdue(t *testing.T) {
 	s := openOver(t, redistest.Start(t).URL())
 	lock(t, s, "redis-client/web-1/mmenjtnmrf5wb1", "x", time.Hour)
