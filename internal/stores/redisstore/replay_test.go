@@ -195,6 +195,30 @@ func TestExclusiveHoldStaysExclusiveAfterFailover(t *testing.T) {
 	}
 }
 
+// An upgrade never shortens a TTL, and neither does its replay.
+func TestUpgradeWithAShorterTTLKeepsItsDeadlineAfterFailover(t *testing.T) {
+	t.Parallel()
+	d := startTwoServers(t)
+	request := func(s *Store, exp time.Duration, keys ...holdfast.Ask) {
+		t.Helper()
+		if _, err := s.Lock(t.Context(), holdfast.LockRequest{UID: "first", Keys: keys, Exp: exp}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	began := time.Now()
+	request(d.a, time.Hour, holdfast.Ask{Key: "replicated", Mode: holdfast.Shared})
+	replica := staleReplica(t, d.primary)
+	request(d.a, 2*time.Hour, holdfast.Ask{Key: "lost", Mode: holdfast.Shared})
+	request(d.b, 10*time.Minute, holdfast.Keys("replicated", "lost", "new")...)
+	d.failOver(replica)
+	for key, ttl := range map[string]time.Duration{"replicated": time.Hour, "lost": 2 * time.Hour, "new": 10 * time.Minute} {
+		h := onlyHolder(t, d.a, key)
+		if least := ttl - time.Since(began) - 100*time.Millisecond; h.Mode != holdfast.Exclusive || h.Exp < least || h.Exp > ttl {
+			t.Errorf("%s: got %+v, want an exclusive hold with a TTL from %v to %v", key, h, least, ttl)
+		}
+	}
+}
+
 func TestRepeatedRequestKeepsModeLimitAndNote(t *testing.T) {
 	t.Parallel()
 	for _, grant := range []holdfast.Hold{
