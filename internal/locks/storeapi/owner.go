@@ -2,7 +2,6 @@ package storeapi
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 	"time"
 )
@@ -33,21 +32,21 @@ func Revocable(uid string) bool {
 	return strings.Trim(id[:RedisProcessIDLength], "abcdefghijklmnopqrstuvwxyz234567") != ""
 }
 
-var (
-	// lockCommandUID matches the owner of a Redis LOCK command, which is a hash of the value.
-	lockCommandUID = regexp.MustCompile(RedisOwnerMark + `[0-9a-f]{32}$`)
-	// libraryUID matches the UIDs of the Python and TypeScript clients, whose random part can
-	// resemble a server's process ID.
-	libraryUID = regexp.MustCompile(`/[0-9a-f]{20}$`)
-)
-
 // isRedisOwner reports whether the Redis port has generated uid. RedisOwnerMark alone does not
 // tell, because a host name or a UID prefix may contain it too.
 func isRedisOwner(uid string) bool {
 	if !Revocable(uid) {
-		return !libraryUID.MatchString(uid)
+		// The random part of a Python or TypeScript client's UID can resemble a server's process ID.
+		return !endsInHex(uid, "/", 20)
 	}
-	return strings.Contains(uid, RedisOwnerMark) && lockCommandUID.MatchString(uid)
+	// The owner of a LOCK command is a hash of the value.
+	return endsInHex(uid, RedisOwnerMark, 32)
+}
+
+// endsInHex reports whether s ends with mark followed by exactly n lower-case hexadecimal digits.
+func endsInHex(s, mark string, n int) bool {
+	start := len(s) - n
+	return start >= 0 && strings.HasSuffix(s[:start], mark) && strings.Trim(s[start:], "0123456789abcdef") == ""
 }
 
 // RenewalDue returns the value of [holdfast.Holder.Due] for the owner uid, given the TTL of its

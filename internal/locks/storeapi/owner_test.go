@@ -17,6 +17,8 @@ func TestOnlyOwnersOnTheRedisPortHaveNoDueTime(t *testing.T) {
 		"app-redis-client/4711/09f2c41d07ab3e5581c0":         time.Second, // Python or TypeScript
 		"app-redis-client/4711/abcdef234567abcdef23":         time.Second,
 		"redis-client/worker-1":                              time.Second,
+		"redis-client/nightly-invoice-export-worker-01":      time.Second, // as long as a hash
+		"redis-client/0123456789abcdef0123456789abcdef0":     time.Second,
 		"web-1/4711/mmenjtnmrf5wb1":                          time.Second,
 		"web-1/0123456789abcdef0123456789abcdef":             time.Second,
 	} {
